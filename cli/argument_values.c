@@ -49,7 +49,7 @@ bool argument_is_date(const char *text, int64_t *ret_time_s)
         int day = date.tm_mday;
 
         *ret_time_s = timegm(&date);
-        if (end != NULL && *end == '\0' && date.tm_mday == day) {
+        if (end != nullptr && *end == '\0' && date.tm_mday == day) {
             return true;
         }
     }
@@ -107,7 +107,7 @@ char *argument_clean_token(struct arena *arena, const char *text)
     char *token = arena_alloc(arena, strlen(text) + 1);
 
     for (size_t n = 0; config_trim(&text, SIZE_MAX) > 0; text++) {
-        if (strchr("\"'`", *text) == NULL) {
+        if (strchr("\"'`", *text) == nullptr) {
             token[n++] = *text;
         }
     }

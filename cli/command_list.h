@@ -37,9 +37,9 @@
     X(s3, "explain", command_s3_explain) \
     X(s3, "apply", command_s3_apply) \
     X(s3, "convert", command_s3_convert) \
-    X(send, NULL, command_send) \
-    X(receive, NULL, command_receive) \
-    X(verify, NULL, command_verify) \
+    X(send, nullptr, command_send) \
+    X(receive, nullptr, command_receive) \
+    X(verify, nullptr, command_verify) \
     X(mirror, "add", command_mirror_add) \
     X(mirror, "run", command_mirror_run) \
     X(mirror, "promote", command_mirror_promote) \
@@ -55,7 +55,7 @@
 
 /* The initializer of an array of all groups, for tree_arguments_parse(). */
 #define COMMAND_LIST \
-    COMMAND_GROUPS(COMMAND_SKIP, COMMAND_ADDRESS) & version_group, NULL
+    COMMAND_GROUPS(COMMAND_SKIP, COMMAND_ADDRESS) & version_group, nullptr
 
 /* It has no `run`: each program prints its own name. */
 extern const struct tree_group version_group;

@@ -15,7 +15,8 @@ int consent_ask(const char *warning, bool is_given, struct errmsg *msg)
         return 0;
     }
     (void)fputs("Continue? [y/N] ", stderr);
-    if (fgets(answer, sizeof answer, stdin) != NULL && rpmatch(answer) == 1) {
+    if (fgets(answer, sizeof answer, stdin) != nullptr &&
+        rpmatch(answer) == 1) {
         return 0;
     }
     errmsg_set(msg, "cancelled: nothing has been changed");

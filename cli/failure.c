@@ -40,7 +40,7 @@ void failure_print(int rc, struct errmsg msg, FILE *file)
 
 int failure_parse(const char *line, struct errmsg *msg)
 {
-    json_t *object = json_loads(line, 0, NULL);
+    json_t *object = json_loads(line, 0, nullptr);
     const struct code *code = codes;
     const char *name = "";
 

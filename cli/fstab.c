@@ -18,11 +18,11 @@ static bool is_unmounted(const char *point)
     char line[2 * PATH_MAX];
     bool is_listed = false;
 
-    if (table == NULL) {
+    if (table == nullptr) {
         return false;
     }
     while (!is_listed &&
-           getmntent_r(table, &entry, line, sizeof line) != NULL) {
+           getmntent_r(table, &entry, line, sizeof line) != nullptr) {
         is_listed = strcmp(entry.mnt_dir, point) == 0;
     }
     (void)endmntent(table);
@@ -35,11 +35,12 @@ static bool resolve_new(const char *path, char real[PATH_MAX])
     char copy[PATH_MAX];
     char parent[PATH_MAX];
 
-    if (realpath(path, real) != NULL) {
+    if (realpath(path, real) != nullptr) {
         return true;
     }
     (void)snprintf(copy, sizeof copy, "%s", path);
-    if (realpath(dirname(copy), parent) == NULL) { /* NOLINT: safe in glibc */
+    /* NOLINTNEXTLINE: safe in glibc */
+    if (realpath(dirname(copy), parent) == nullptr) {
         return false;
     }
     (void)snprintf(copy, sizeof copy, "%s", path);
@@ -54,14 +55,15 @@ int fstab_check_mounted(const char *path, struct errmsg *msg)
     char line[2 * PATH_MAX];
     struct mntent entry;
     FILE *table =
-        resolve_new(path, real) ? setmntent("/etc/fstab", "re") : NULL;
+        resolve_new(path, real) ? setmntent("/etc/fstab", "re") : nullptr;
     int rc = 0;
 
-    if (table == NULL) {
+    if (table == nullptr) {
         return 0;
     }
     /* A mounted entry is not resolved, because its server may be down. */
-    while (rc == 0 && getmntent_r(table, &entry, line, sizeof line) != NULL) {
+    while (rc == 0 &&
+           getmntent_r(table, &entry, line, sizeof line) != nullptr) {
         if (entry.mnt_dir[0] == '/' && is_unmounted(entry.mnt_dir) &&
             resolve_new(entry.mnt_dir, point) && strcmp(point, "/") != 0 &&
             path_is_within(real, point) && is_unmounted(point)) {

@@ -28,7 +28,7 @@ static const char *config_dir(void)
 {
     const char *dir = getenv("GABION_CONFIG_DIR"); /* NOLINT: one thread */
 
-    return dir != NULL && *dir != '\0' ? dir : NODE_FILES_DIR;
+    return dir != nullptr && *dir != '\0' ? dir : NODE_FILES_DIR;
 }
 
 /* The running server that stands in for the directory, or NULL. access(2) could
@@ -40,18 +40,18 @@ static const struct local_server *find_server(struct arena *arena)
     const char *name = strrchr(dir, '/');
     FILE *conf = fopen(arena_printf(arena, "%s/cluster.conf", dir), "re");
 
-    if (conf != NULL) {
+    if (conf != nullptr) {
         bool is_readable = fgetc(conf) != EOF;
 
         (void)fclose(conf);
         if (is_readable) {
-            return NULL;
+            return nullptr;
         }
     }
-    if (name != NULL && strcmp(name, "/config") == 0) {
+    if (name != nullptr && strcmp(name, "/config") == 0) {
         query.path = arena_copy(arena, dir, (size_t)(name - dir));
     } else if (strcmp(dir, NODE_FILES_DIR) != 0) {
-        return NULL;
+        return nullptr;
     }
     return local_server_find(query, arena);
 }
@@ -60,18 +60,18 @@ const char *local_cluster_dir(struct arena *arena)
 {
     const struct local_server *server = find_server(arena);
 
-    return server != NULL ? server->dir : config_dir();
+    return server != nullptr ? server->dir : config_dir();
 }
 
 const struct local_server *local_cluster_find_server(const char *dir,
                                                      struct arena *arena)
 {
-    const struct local_server *server = NULL;
-    struct cluster_map *conf = NULL;
+    const struct local_server *server = nullptr;
+    struct cluster_map *conf = nullptr;
 
     if (cluster_map_load(
             arena_printf(arena, "%s/cluster.conf",
-                         dir != NULL ? dir : local_cluster_dir(arena)),
+                         dir != nullptr ? dir : local_cluster_dir(arena)),
             &conf, &(struct errmsg){ "" }) == 0) {
         server =
             local_server_find((struct local_server_query){ .cluster = conf->id,
@@ -87,7 +87,7 @@ static char *find_file(struct arena *arena, const char *name)
 {
     char *path = arena_printf(arena, "%s/%s", local_cluster_dir(arena), name);
 
-    return access(path, R_OK) == 0 ? path : NULL;
+    return access(path, R_OK) == 0 ? path : nullptr;
 }
 
 /* The readable file that was written last. Valid identities come first. */
@@ -98,7 +98,7 @@ struct newest {
 
 static bool is_valid(const char *path)
 {
-    struct identity *identity = NULL;
+    struct identity *identity = nullptr;
     int rc = identity_load(path, &identity, &(struct errmsg){ "" });
 
     identity_unref(identity);
@@ -128,7 +128,7 @@ static void offer_renewed(struct newest *newest)
 {
     struct node_files_list list = { 0 };
 
-    if (node_files_list(config_dir(), &list, NULL) == 0) {
+    if (node_files_list(config_dir(), &list, nullptr) == 0) {
         for (size_t i = 0; i < list.n; i++) {
             offer(newest, list.confs[i].data, "identity.pem");
         }
@@ -149,7 +149,7 @@ static char *find_node_identity(struct arena *arena)
             offer(&newest, config_dir(), dir.name);
         }
     }
-    if (newest.path != NULL &&
+    if (newest.path != nullptr &&
         clock_real_s() - newest.time > AUTHORITY_RENEWABLE_VALID_S / 2) {
         offer_renewed(&newest);
     }
@@ -170,7 +170,7 @@ static int read_addresses(const char *dir,
                           struct errmsg *msg)
 {
     static const struct setting rows[] = {
-        SETTING_OTHER("address", add_address, "HOST[:PORT]", NULL, NULL),
+        SETTING_OTHER("address", add_address, "HOST[:PORT]", nullptr, nullptr),
     };
     static const struct setting_table table =
         SETTING_TABLE("node ", SETTING_STYLE_KEY, rows);
@@ -208,12 +208,12 @@ int local_cluster_complete(struct tree_call *call, struct errmsg *msg)
     struct addresses addresses = { 0 };
     bool has_seeds = call->n_seeds > 0;
     int rc = read_addresses(local_cluster_dir(&call->arena), &addresses,
-                            has_seeds ? NULL : msg);
+                            has_seeds ? nullptr : msg);
 
-    if (rc == 0 && call->identity == NULL &&
+    if (rc == 0 && call->identity == nullptr &&
         (!has_seeds || has_seed(call, &addresses))) {
         call->identity = find_file(&call->arena, "admin.pem");
-        if (call->identity == NULL) {
+        if (call->identity == nullptr) {
             call->identity = find_node_identity(&call->arena);
         }
     }
@@ -235,10 +235,10 @@ int local_cluster_read_environment(struct tree_call *call, struct errmsg *msg)
     const char *identity = getenv("GABION_IDENTITY"); /* NOLINT: one thread */
     int rc = 0;
 
-    if (call->identity == NULL && identity != NULL && *identity != '\0') {
+    if (call->identity == nullptr && identity != nullptr && *identity != '\0') {
         call->identity = identity;
     }
-    if (call->n_seeds == 0 && cluster != NULL && *cluster != '\0') {
+    if (call->n_seeds == 0 && cluster != nullptr && *cluster != '\0') {
         rc = argument_add_seeds(call, "GABION_CLUSTER", cluster, msg);
     }
     return rc;
@@ -252,7 +252,7 @@ bool local_cluster_is_chosen(void)
 bool local_cluster_exists(uint64_t *ret_id)
 {
     struct arena arena = { 0 };
-    struct cluster_map *conf = NULL;
+    struct cluster_map *conf = nullptr;
     const char *path =
         arena_printf(&arena, "%s/cluster.conf", local_cluster_dir(&arena));
     bool exists = access(path, R_OK) == 0;
@@ -269,7 +269,7 @@ bool local_cluster_exists(uint64_t *ret_id)
 void local_cluster_find_authority(struct tree_call *call)
 {
     call->authority = tree_call_option(call, "authority");
-    if (call->authority == NULL) {
+    if (call->authority == nullptr) {
         call->authority = find_file(&call->arena, "authority.pem");
     }
 }
@@ -277,7 +277,7 @@ void local_cluster_find_authority(struct tree_call *call)
 int local_cluster_require_authority(struct tree_call *call, struct errmsg *msg)
 {
     local_cluster_find_authority(call);
-    if (call->authority == NULL) {
+    if (call->authority == nullptr) {
         return argument_refuse(
             "missing --authority FILE: give the cluster's authority.pem", msg);
     }
@@ -288,11 +288,12 @@ uint32_t local_cluster_find_issuer(void)
 {
     struct node_files_list list = { 0 };
     struct arena arena = { 0 };
-    const struct local_server *server = local_cluster_find_server(NULL, &arena);
-    uint32_t id = server != NULL ? server->issuer : 0;
+    const struct local_server *server =
+        local_cluster_find_server(nullptr, &arena);
+    uint32_t id = server != nullptr ? server->issuer : 0;
 
     arena_close(&arena);
-    if (id == 0 && node_files_list(config_dir(), &list, NULL) == 0) {
+    if (id == 0 && node_files_list(config_dir(), &list, nullptr) == 0) {
         for (size_t i = 0; i < list.n && id == 0; i++) {
             id = list.confs[i].has_authority ? list.confs[i].id : 0;
         }

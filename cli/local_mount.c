@@ -36,9 +36,9 @@ static struct local_mount of_entry(const struct mount_entry *entry,
 
     return (struct local_mount){
         .where = entry->where,
-        .hosts = colon != NULL ? arena_copy(arena, entry->what,
-                                            (size_t)(colon - entry->what))
-                               : NULL,
+        .hosts = colon != nullptr ? arena_copy(arena, entry->what,
+                                               (size_t)(colon - entry->what))
+                                  : nullptr,
         .identity = mount_entry_identity(entry, arena),
     };
 }
@@ -53,7 +53,7 @@ static void ask(struct local_mount *mount, struct arena *arena)
     if (getxattr(mount->where, OPTIONS_REQUEST_XATTR, reply, XATTR_SIZE_MAX) <
         0) {
         for (const struct mount_entry *entry = mount_entries_read(arena);
-             entry != NULL; entry = entry->next) {
+             entry != nullptr; entry = entry->next) {
             if (strcmp(entry->where, mount->where) == 0) {
                 mount->identity = mount_entry_identity(entry, arena);
             }
@@ -61,11 +61,11 @@ static void ask(struct local_mount *mount, struct arena *arena)
         return;
     }
     value = options_request_find(reply, "identity");
-    if (value != NULL && *value == '/') {
+    if (value != nullptr && *value == '/') {
         mount->identity = arena_copy(arena, value, strcspn(value, "\n"));
     }
     value = options_request_find(reply, "cluster");
-    mount->cluster = value != NULL ? strtoull(value, NULL, 16) : 0;
+    mount->cluster = value != nullptr ? strtoull(value, nullptr, 16) : 0;
 }
 
 /* Errors, described in `msg`: -EHOSTUNREACH the mount is not connected yet */
@@ -104,8 +104,8 @@ static bool find_running(const char *identity,
     while (mountpoint_next(&table, &line)) {
         if (mountpoint_is_gabion(&line) &&
             (line.owner == 0 || line.owner == geteuid()) &&
-            find_of_path(line.path, arena, ret_mount, NULL) == 0 &&
-            ret_mount->hosts != NULL &&
+            find_of_path(line.path, arena, ret_mount, nullptr) == 0 &&
+            ret_mount->hosts != nullptr &&
             mount_entries_is_same_file(ret_mount->identity, identity)) {
             return true;
         }
@@ -129,10 +129,11 @@ bool local_mount_uses_identity(const char *identity)
 static bool fits(const struct tree_call *call, const struct local_mount *mount)
 {
     bool has_seed = call->n_seeds == 0;
-    char **seeds = NULL;
+    char **seeds = nullptr;
     size_t n = 0;
-    bool is_valid = mount->hosts != NULL &&
-                    config_parse_addresses(mount->hosts, &seeds, &n, NULL) == 0;
+    bool is_valid =
+        mount->hosts != nullptr &&
+        config_parse_addresses(mount->hosts, &seeds, &n, nullptr) == 0;
 
     for (size_t i = 0; i < n; i++) {
         for (size_t j = 0; j < call->n_seeds; j++) {
@@ -158,7 +159,8 @@ static int find_of_operand(struct tree_call *call,
         return 0;
     }
     rc = find_of_path(operand, arena, ret_mount, msg);
-    if (rc == 0 && ret_mount->hosts == NULL && at != NULL && at != operand) {
+    if (rc == 0 && ret_mount->hosts == nullptr && at != nullptr &&
+        at != operand) {
         rc = find_of_path(arena_copy(arena, operand, (size_t)(at - operand)),
                           arena, ret_mount, msg);
     }
@@ -172,12 +174,12 @@ static int find_of_machine(struct tree_call *call,
 {
     struct arena *arena = &call->arena;
     const char *standard = mount_entries_default_identity(arena);
-    const char *wanted = call->identity != NULL ? call->identity : standard;
+    const char *wanted = call->identity != nullptr ? call->identity : standard;
     struct local_mount first = { 0 };
-    const char *other = NULL;
+    const char *other = nullptr;
 
     for (const struct mount_entry *entry = mount_entries_read(arena);
-         entry != NULL; entry = entry->next) {
+         entry != nullptr; entry = entry->next) {
         *ret_mount = of_entry(entry, arena);
         if (!fits(call, ret_mount)) {
             continue;
@@ -185,14 +187,14 @@ static int find_of_machine(struct tree_call *call,
         if (mount_entries_is_same_file(ret_mount->identity, wanted)) {
             return 0;
         }
-        if (first.hosts == NULL) {
+        if (first.hosts == nullptr) {
             first = *ret_mount;
         } else if (call->n_seeds == 0 &&
                    strcmp(first.hosts, ret_mount->hosts) != 0) {
             other = ret_mount->where;
         }
     }
-    if (other != NULL) {
+    if (other != nullptr) {
         errmsg_set(
             msg,
             "%s and %s may belong to different clusters: run this in one "
@@ -200,7 +202,7 @@ static int find_of_machine(struct tree_call *call,
             first.where, other);
         return -EINVAL;
     }
-    if (first.hosts != NULL || standard == NULL ||
+    if (first.hosts != nullptr || standard == nullptr ||
         !find_running(standard, arena, ret_mount)) {
         *ret_mount = first;
     }
@@ -211,7 +213,7 @@ static int adopt(struct tree_call *call,
                  const struct local_mount *mount,
                  struct errmsg *msg)
 {
-    if (call->identity == NULL && mount->identity != NULL) {
+    if (call->identity == nullptr && mount->identity != nullptr) {
         if (access(mount->identity, R_OK) != 0) {
             int rc = -errno;
 
@@ -235,7 +237,7 @@ int local_mount_complete(struct tree_call *call, struct errmsg *msg)
     uint64_t own;
     int rc;
 
-    if (call->n_seeds > 0 && call->identity != NULL) {
+    if (call->n_seeds > 0 && call->identity != nullptr) {
         return 0;
     }
     rc = find_of_operand(call, &mount, msg);
@@ -249,14 +251,14 @@ int local_mount_complete(struct tree_call *call, struct errmsg *msg)
                    : 0;
     }
     if (!fits(call, &mount) &&
-        find_of_path(".", &call->arena, &mount, NULL) != 0) {
-        mount.hosts = NULL;
+        find_of_path(".", &call->arena, &mount, nullptr) != 0) {
+        mount.hosts = nullptr;
     }
     /* Another user's mount names no cluster for a command that was not asked
      * about it. */
-    if (mount.hosts != NULL && mount.where[0] == '\0' &&
+    if (mount.hosts != nullptr && mount.where[0] == '\0' &&
         (call->flags & TREE_ON_PATHS) == 0) {
-        mount.hosts = NULL;
+        mount.hosts = nullptr;
     }
     if (!fits(call, &mount) && !local_cluster_is_chosen()) {
         rc = find_of_machine(call, &mount, msg);
@@ -269,14 +271,14 @@ bool local_mount_use(struct tree_call *call, const char *path)
     struct local_mount mount;
 
     assert(call->n_seeds == 0);
-    return find_of_path(path, &call->arena, &mount, NULL) == 0 &&
-           fits(call, &mount) && adopt(call, &mount, NULL) == 0;
+    return find_of_path(path, &call->arena, &mount, nullptr) == 0 &&
+           fits(call, &mount) && adopt(call, &mount, nullptr) == 0;
 }
 
 bool local_mount_sync(const char *path)
 {
     struct local_path local;
-    int fd = local_path_translate(path, &local, NULL) == 0
+    int fd = local_path_translate(path, &local, nullptr) == 0
                  ? open(local.mount_point, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
                  : -1;
 

@@ -25,7 +25,7 @@ static bool append(char path[PATH_MAX], const char *more)
         if (n == 2 && strncmp(more, "..", n) == 0) {
             char *slash = strrchr(path, '/');
 
-            *(slash != NULL ? slash : path) = '\0';
+            *(slash != nullptr ? slash : path) = '\0';
         } else if (n > 1 || (n == 1 && *more != '.')) {
             path[length] = '/';
             memcpy(path + length + 1, more, n);
@@ -43,7 +43,7 @@ static const char *find_mount(const char *path,
 {
     if (mountpoint_find_around(path, ret_mount) != 0 ||
         !mountpoint_is_gabion(ret_mount)) {
-        return NULL;
+        return nullptr;
     }
     return path + (ret_mount->path[1] != '\0' ? strlen(ret_mount->path) : 0);
 }
@@ -79,7 +79,7 @@ static bool leads_down(const char *path)
     char target[PATH_MAX] = "";
 
     return readlink(path, target, sizeof target - 1) > 0 && target[0] != '/' &&
-           strstr(target, "..") == NULL;
+           strstr(target, "..") == nullptr;
 }
 
 /* Whether the link `path` may be followed. Another user's link could steer a
@@ -89,7 +89,7 @@ static bool is_trusted_link(const char *path, const struct stat *st)
     struct mountpoint_line mount;
 
     return (st->st_uid == 0 || st->st_uid == geteuid()) &&
-           (leads_down(path) || find_mount(path, &mount) == NULL);
+           (leads_down(path) || find_mount(path, &mount) == nullptr);
 }
 
 /* Go from the link `path` to where its target starts, and put that target in
@@ -125,7 +125,7 @@ static bool make_absolute(const char *operand,
         (size_t)snprintf(rest, sizeof rest, "%s", operand) < sizeof rest;
 
     ret_path[0] = '\0';
-    if (fits && *operand != '/' && getcwd(name, sizeof name) != NULL) {
+    if (fits && *operand != '/' && getcwd(name, sizeof name) != nullptr) {
         fits = append(ret_path, name);
     }
     while (fits && rest[0] != '\0') {
@@ -156,7 +156,7 @@ bool local_path_is_on_mount(const char *path)
     char absolute[PATH_MAX];
 
     return make_absolute(path, true, absolute) &&
-           (find_mount(absolute, &mount) != NULL ||
+           (find_mount(absolute, &mount) != nullptr ||
             is_on_type(absolute, MOUNTPOINT_COVER_TYPE, &mount));
 }
 
@@ -178,11 +178,11 @@ int local_path_translate(const char *operand,
     char *path = ret_local->path;
     bool fits = make_absolute(operand, false, absolute);
     const char *rest =
-        fits && *operand != '\0' ? find_mount(absolute, &mount) : NULL;
-    const char *colon = rest != NULL ? strstr(mount.source, ":/") : NULL;
+        fits && *operand != '\0' ? find_mount(absolute, &mount) : nullptr;
+    const char *colon = rest != nullptr ? strstr(mount.source, ":/") : nullptr;
 
     memset(ret_local, 0, sizeof *ret_local);
-    if (fits && rest == NULL &&
+    if (fits && rest == nullptr &&
         is_on_type(absolute, MOUNTPOINT_COVER_TYPE, &mount)) {
         errmsg_set(msg,
                    "the mount on %s is not connected to its cluster yet: see "
@@ -190,14 +190,14 @@ int local_path_translate(const char *operand,
                    mount.path, mount.path);
         return -EHOSTUNREACH;
     }
-    if (colon != NULL && strstr(mount.root, "//deleted") != NULL) {
+    if (colon != nullptr && strstr(mount.root, "//deleted") != nullptr) {
         errmsg_set(
             msg,
             "the directory that is mounted on %s has been removed or renamed",
             mount.path);
         return -EINVAL;
     }
-    if (colon != NULL) {
+    if (colon != nullptr) {
         memcpy(ret_local->hosts, mount.source, (size_t)(colon - mount.source));
         if (mount.owner == 0 || mount.owner == geteuid()) {
             memcpy(ret_local->mount_point, mount.path, sizeof mount.path);

@@ -28,12 +28,12 @@ static size_t list_homes(struct arena *arena, const char *ret_homes[HOMES_MAX])
     const char *home = getenv("HOME");            /* NOLINT: nothing sets it */
     size_t n = 0;
 
-    if (state != NULL && state[0] == '/') {
+    if (state != nullptr && state[0] == '/') {
         ret_homes[n++] = arena_printf(arena, "%s/" NAME, state);
     }
     if (geteuid() == 0) {
         ret_homes[n++] = "/var/lib/" NAME;
-    } else if (home != NULL && home[0] == '/') {
+    } else if (home != nullptr && home[0] == '/') {
         ret_homes[n++] = arena_printf(arena, "%s/.local/state/" NAME, home);
     }
     ret_homes[n++] = arena_printf(arena, "/tmp/" NAME "-%u", geteuid());
@@ -77,7 +77,7 @@ const char *local_server_home(struct arena *arena)
             return homes[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* -------------------------------------------------------------- the record */
@@ -86,9 +86,9 @@ static void parse_disk(const char *const *words,
                        struct local_disk *list,
                        size_t *n)
 {
-    if (words[3] != NULL && *n < LOCAL_SERVER_DISKS_MAX) {
+    if (words[3] != nullptr && *n < LOCAL_SERVER_DISKS_MAX) {
         list[(*n)++] = (struct local_disk){
-            .node = (uint32_t)strtoul(words[1], NULL, 10),
+            .node = (uint32_t)strtoul(words[1], nullptr, 10),
             .is_added = strcmp(words[0], "added") == 0,
             .path = words[2],
             .mount_point = words[3],
@@ -100,20 +100,20 @@ static void parse_disk(const char *const *words,
 static void parse_line(struct local_server *server, char *line)
 {
     const char *words[WORDS_MAX];
-    char *rest = NULL;
+    char *rest = nullptr;
 
     for (size_t i = 0; i < WORDS_MAX; i++) {
-        words[i] = strtok_r(i == 0 ? line : NULL, " \n", &rest);
+        words[i] = strtok_r(i == 0 ? line : nullptr, " \n", &rest);
     }
-    if (words[0] == NULL || words[1] == NULL) {
+    if (words[0] == nullptr || words[1] == nullptr) {
         return;
     }
     if (strcmp(words[0], "cluster") == 0) {
-        server->cluster = strtoull(words[1], NULL, 16);
+        server->cluster = strtoull(words[1], nullptr, 16);
     } else if (strcmp(words[0], "host") == 0) {
         server->host = words[1];
     } else if (strcmp(words[0], "issuer") == 0) {
-        server->issuer = (uint32_t)strtoul(words[1], NULL, 10);
+        server->issuer = (uint32_t)strtoul(words[1], nullptr, 10);
     } else if (strcmp(words[0], "disk") == 0 ||
                strcmp(words[0], "added") == 0) {
         parse_disk(words, server->disks, &server->n_disks);
@@ -127,11 +127,11 @@ static struct local_server *load(const char *dir, struct arena *arena)
 {
     FILE *file = fopen(arena_printf(arena, "%s/record", dir), "re");
     struct local_server *server;
-    char *line = NULL;
+    char *line = nullptr;
     size_t size = 0;
 
-    if (file == NULL) {
-        return NULL;
+    if (file == nullptr) {
+        return nullptr;
     }
     server = ARENA_NEW(arena, struct local_server, 1);
     while (getline(&line, &size, file) > 0) {
@@ -139,7 +139,7 @@ static struct local_server *load(const char *dir, struct arena *arena)
     }
     free(line);
     (void)fclose(file);
-    return server->cluster != 0 && server->host != NULL ? server : NULL;
+    return server->cluster != 0 && server->host != nullptr ? server : nullptr;
 }
 
 int local_server_save(const struct local_server *server, struct errmsg *msg)
@@ -148,7 +148,7 @@ int local_server_save(const struct local_server *server, struct errmsg *msg)
     const char *text;
     int rc;
 
-    assert(server->dir != NULL && server->host != NULL);
+    assert(server->dir != nullptr && server->host != nullptr);
     text = arena_printf(&arena,
                         "cluster %016" PRIx64 "\nhost %s\nissuer %" PRIu32 "\n",
                         server->cluster, server->host, server->issuer);
@@ -174,23 +174,23 @@ int local_server_save(const struct local_server *server, struct errmsg *msg)
 const struct local_disk *local_server_disk(const struct local_server *server,
                                            uint32_t node)
 {
-    for (size_t i = 0; server != NULL && i < server->n_disks; i++) {
+    for (size_t i = 0; server != nullptr && i < server->n_disks; i++) {
         if (server->disks[i].node == node) {
             return &server->disks[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 const struct local_disk *local_server_disk_at(const struct local_server *server,
                                               const char *path)
 {
-    for (size_t i = 0; server != NULL && i < server->n_disks; i++) {
+    for (size_t i = 0; server != nullptr && i < server->n_disks; i++) {
         if (strcmp(server->disks[i].path, path) == 0) {
             return &server->disks[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 bool local_server_has_replaced(const struct local_server *server,
@@ -210,9 +210,9 @@ const char *local_server_reason_path(const struct local_server *server,
                                      uint32_t node,
                                      struct arena *arena)
 {
-    return server->dir != NULL
+    return server->dir != nullptr
                ? arena_printf(arena, "%s/reason-%" PRIu32, server->dir, node)
-               : NULL;
+               : nullptr;
 }
 
 bool local_server_is_running(const char *dir, struct arena *arena)
@@ -238,15 +238,16 @@ static const char *dir_in(const char *home,
 int local_server_lock(struct local_server *server, struct arena *arena)
 {
     struct flock lock = { .l_type = F_WRLCK };
-    const char *home = server->dir == NULL ? local_server_home(arena) : NULL;
+    const char *home =
+        server->dir == nullptr ? local_server_home(arena) : nullptr;
     int fd = -1;
 
-    if (home != NULL) {
+    if (home != nullptr) {
         const char *dir = dir_in(home, server->cluster, arena);
 
-        server->dir = make_dirs(dir, arena) ? dir : NULL;
+        server->dir = make_dirs(dir, arena) ? dir : nullptr;
     }
-    if (server->dir != NULL) {
+    if (server->dir != nullptr) {
         fd = open(arena_printf(arena, "%s/lock", server->dir),
                   O_RDWR | O_CREAT | O_CLOEXEC, 0600);
     }
@@ -271,14 +272,14 @@ static struct local_server *load_if_matching(const char *home,
     struct local_server *server =
         !query.is_running || local_server_is_running(dir, arena)
             ? load(dir, arena)
-            : NULL;
+            : nullptr;
 
-    if (server == NULL ||
+    if (server == nullptr ||
         (query.cluster != 0 && query.cluster != server->cluster) ||
-        (query.path != NULL &&
-         local_server_disk_at(server, query.path) == NULL &&
+        (query.path != nullptr &&
+         local_server_disk_at(server, query.path) == nullptr &&
          !local_server_has_replaced(server, query.path))) {
-        return NULL;
+        return nullptr;
     }
     server->dir = dir_in(home, server->cluster, arena);
     return server;
@@ -290,11 +291,11 @@ static struct local_server *search(const char *home,
 {
     struct local_server *server =
         load_if_matching(home, LOCAL_SERVER_CURRENT, query, arena);
-    struct dirent **entries = NULL;
-    int n = server == NULL ? scandir(home, &entries, NULL, alphasort) : 0;
+    struct dirent **entries = nullptr;
+    int n = server == nullptr ? scandir(home, &entries, nullptr, alphasort) : 0;
 
     for (int i = 0; i < n; i++) {
-        if (server == NULL && entries[i]->d_name[0] != '.') {
+        if (server == nullptr && entries[i]->d_name[0] != '.') {
             server = load_if_matching(home, entries[i]->d_name, query, arena);
         }
         free(entries[i]);
@@ -306,12 +307,13 @@ static struct local_server *search(const char *home,
 struct local_server *local_server_find(struct local_server_query query,
                                        struct arena *arena)
 {
-    struct local_server *server = NULL;
+    struct local_server *server = nullptr;
     const char *homes[HOMES_MAX];
     size_t n = list_homes(arena, homes);
 
-    for (size_t i = 0; i < n && server == NULL; i++) {
-        server = is_trusted(homes[i]) ? search(homes[i], query, arena) : NULL;
+    for (size_t i = 0; i < n && server == nullptr; i++) {
+        server =
+            is_trusted(homes[i]) ? search(homes[i], query, arena) : nullptr;
     }
     return server;
 }

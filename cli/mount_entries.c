@@ -52,11 +52,11 @@ static void read_fstab(struct reading *reading)
     FILE *fstab = setmntent(MOUNT_ENTRIES_FSTAB, "re");
     const struct mntent *line;
 
-    if (fstab == NULL) {
+    if (fstab == nullptr) {
         return;
     }
     /* NOLINTNEXTLINE(concurrency-mt-unsafe): one thread uses it */
-    while ((line = getmntent(fstab)) != NULL) {
+    while ((line = getmntent(fstab)) != nullptr) {
         add(reading, MOUNT_ENTRIES_FSTAB, line);
     }
     (void)endmntent(fstab);
@@ -83,7 +83,7 @@ static void read_setting(const char *line,
         rest += rest[0] == '%' && rest[1] == '%';
         (*value)[n++] = *rest;
     }
-    while (n > 0 && strchr(" \t\r\n", (*value)[n - 1]) != NULL) {
+    while (n > 0 && strchr(" \t\r\n", (*value)[n - 1]) != nullptr) {
         n--;
     }
     (*value)[n] = '\0';
@@ -96,10 +96,10 @@ static void read_unit(struct reading *reading, const char *path)
     struct mntent entry = {
         .mnt_fsname = none, .mnt_dir = none, .mnt_type = none, .mnt_opts = none
     };
-    char *line = NULL;
+    char *line = nullptr;
     size_t capacity = 0;
 
-    if (unit == NULL) {
+    if (unit == nullptr) {
         return;
     }
     while (getline(&line, &capacity, unit) > 0) {
@@ -115,13 +115,13 @@ static void read_unit(struct reading *reading, const char *path)
 
 struct mount_entry *mount_entries_read(struct arena *arena)
 {
-    struct mount_entry *first = NULL;
+    struct mount_entry *first = nullptr;
     struct reading reading = { arena, &first };
     glob_t units = { 0 };
 
     read_fstab(&reading);
     /* NOLINTNEXTLINE(concurrency-mt-unsafe): it expands no tilde */
-    (void)glob(MOUNT_ENTRIES_UNIT_DIR "*.mount", 0, NULL, &units);
+    (void)glob(MOUNT_ENTRIES_UNIT_DIR "*.mount", 0, nullptr, &units);
     for (size_t i = 0; i < units.gl_pathc; i++) {
         read_unit(&reading, units.gl_pathv[i]);
     }
@@ -150,7 +150,7 @@ static int note_identity(const struct setting_input *input)
 int mount_entries_read_conf(struct arena *arena, const char **ret_identity)
 {
     static const struct setting rows[] = {
-        SETTING_OTHER("identity", note_identity, "FILE", NULL, NULL),
+        SETTING_OTHER("identity", note_identity, "FILE", nullptr, nullptr),
     };
     static const struct setting_table table =
         SETTING_TABLE("client", SETTING_STYLE_MOUNT, rows);
@@ -169,7 +169,7 @@ const char *mount_entries_default_identity(struct arena *arena)
     char target[PATH_MAX] = "";
 
     if (readlink(DEFAULT_PATH, target, sizeof target - 1) < 0) {
-        return errno == ENOENT ? NULL : DEFAULT_PATH;
+        return errno == ENOENT ? nullptr : DEFAULT_PATH;
     }
     return arena_printf(arena, "%s%s",
                         target[0] == '/' ? "" : NODE_FILES_DIR "/", target);
@@ -177,8 +177,8 @@ const char *mount_entries_default_identity(struct arena *arena)
 
 static bool is_loopback(const char *source)
 {
-    char **seeds = NULL;
-    char *subdir = NULL;
+    char **seeds = nullptr;
+    char *subdir = nullptr;
     size_t n = 0;
     bool is = mount_source_parse(source, &seeds, &n, &subdir,
                                  &(struct errmsg){ "" }) == 0 &&
@@ -192,7 +192,7 @@ static bool is_loopback(const char *source)
 const char *mount_entry_identity(const struct mount_entry *entry,
                                  struct arena *arena)
 {
-    const char *identity = NULL;
+    const char *identity = nullptr;
 
     for (const char *option = entry->options; *option != '\0';) {
         size_t n = strcspn(option, ",");
@@ -203,13 +203,13 @@ const char *mount_entry_identity(const struct mount_entry *entry,
         }
         option += n + (option[n] == ',');
     }
-    if (identity == NULL && mount_entries_read_conf(arena, &identity) != 0) {
-        identity = NULL;
+    if (identity == nullptr && mount_entries_read_conf(arena, &identity) != 0) {
+        identity = nullptr;
     }
-    if (identity != NULL) {
-        return strcmp(identity, "none") != 0 ? identity : NULL;
+    if (identity != nullptr) {
+        return strcmp(identity, "none") != 0 ? identity : nullptr;
     }
-    return is_loopback(entry->what) ? NULL
+    return is_loopback(entry->what) ? nullptr
                                     : mount_entries_default_identity(arena);
 }
 
@@ -217,7 +217,7 @@ bool mount_entries_is_same_file(const char *a, const char *b)
 {
     struct stat of_a, of_b;
 
-    return a != NULL && b != NULL &&
+    return a != nullptr && b != nullptr &&
            (strcmp(a, b) == 0 ||
             (stat(a, &of_a) == 0 && stat(b, &of_b) == 0 &&
              of_a.st_dev == of_b.st_dev && of_a.st_ino == of_b.st_ino));

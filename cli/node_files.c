@@ -49,9 +49,10 @@ int node_files_chown(const char *path, struct errmsg *msg)
 {
     const struct passwd *user =
         /* cppcheck-suppress getpwnamCalled */
-        geteuid() == 0 ? getpwnam(SERVICE_USER) : NULL; /* NOLINT: one thread */
+        /* NOLINTNEXTLINE: one thread */
+        geteuid() == 0 ? getpwnam(SERVICE_USER) : nullptr;
 
-    if (user != NULL && chown(path, user->pw_uid, (gid_t)-1) != 0) {
+    if (user != nullptr && chown(path, user->pw_uid, (gid_t)-1) != 0) {
         int rc = -errno;
 
         errmsg_set(msg, "cannot change the owner of %s to " SERVICE_USER ": %s",
@@ -128,13 +129,13 @@ static void print_conf(FILE *file,
                        const struct node_files_conf *conf)
 {
     (void)fprintf(file, "[node]\nid = %" PRIu32 "\n", conf->id);
-    if (conf->data != NULL) {
+    if (conf->data != nullptr) {
         (void)fprintf(file, "data = %s\n", conf->data);
     } else {
         (void)fprintf(file, "data = " NODE_FILES_DATA "/%" PRIu32 "\n",
                       conf->id);
     }
-    if (conf->metadata != NULL) {
+    if (conf->metadata != nullptr) {
         (void)fprintf(file, "metadata = %s\n", conf->metadata);
     }
     (void)fprintf(file,
@@ -159,7 +160,7 @@ int node_files_put_conf(const char *dir,
         return rc;
     }
     draft.file = open_memstream(&draft.text, &draft.size);
-    if (draft.file == NULL) {
+    if (draft.file == nullptr) {
         return -ENOMEM;
     }
     print_conf(draft.file, dir, conf);
@@ -196,18 +197,18 @@ static void edit_line(struct edit *edit, const char *line, FILE *to)
     size_t old_length = config_trim(&old, strlen(old));
     const char *new;
 
-    if (edit->key == NULL || key_length != strlen(edit->key) ||
+    if (edit->key == nullptr || key_length != strlen(edit->key) ||
         strncasecmp(key, edit->key, key_length) != 0) {
         (void)fprintf(to, "%s\n", line);
         return;
     }
     old = arena_copy(&edit->arena, old, old_length);
     new = edit->change(edit, old);
-    if (new != NULL) {
+    if (new != nullptr) {
         (void)fprintf(to, "%s = %s\n", edit->key, new);
     }
-    edit->is_changed |= new == NULL || strcmp(new, old) != 0;
-    edit->ending = NULL;
+    edit->is_changed |= new == nullptr || strcmp(new, old) != 0;
+    edit->ending = nullptr;
 }
 
 static int edit_lines(struct edit *edit,
@@ -223,10 +224,10 @@ static int edit_lines(struct edit *edit,
         errmsg_set(msg, "cannot read %s: %s", path, err_text(rc));
         return rc;
     }
-    while ((line = text_file_next_line(&from)) != NULL) {
+    while ((line = text_file_next_line(&from)) != nullptr) {
         edit_line(edit, line, to);
     }
-    if (edit->ending != NULL) {
+    if (edit->ending != nullptr) {
         (void)fputs(edit->ending, to);
         edit->is_changed = true;
     }
@@ -245,7 +246,7 @@ static int edit_file(struct edit *edit,
     int rc = -ENOMEM;
 
     draft.file = open_memstream(&draft.text, &draft.size);
-    if (draft.file != NULL) {
+    if (draft.file != nullptr) {
         rc = edit_lines(edit, from, draft.file, msg);
         rc = finish_draft(&draft, rc == 0 && !edit->is_changed ? -EALREADY : rc,
                           to, msg);
@@ -275,7 +276,7 @@ int node_files_set(const char *dir,
     char path[NODE_FILES_PATH_SIZE];
     int rc = conf_path(dir, node, path, msg);
 
-    if (rc == 0 && value != NULL) {
+    if (rc == 0 && value != nullptr) {
         edit.ending = arena_printf(&edit.arena, "%s = %s\n", key, value);
     }
     return rc == 0 ? edit_file(&edit, path, path, msg) : rc;
@@ -310,16 +311,16 @@ int node_files_add_node(const char *dir,
                         struct errmsg *msg)
 {
     char path[NODE_FILES_PATH_SIZE];
-    struct cluster_map *map = NULL;
+    struct cluster_map *map = nullptr;
     int rc = node_files_path(dir, "cluster.conf", path, msg);
 
     if (rc == 0) {
         rc = cluster_map_load(path, &map, msg);
     }
-    if (rc == 0 && cluster_map_node(map, node) == NULL) {
+    if (rc == 0 && cluster_map_node(map, node) == nullptr) {
         char *added = cluster_map_print_added(map, node, address);
 
-        rc = added != NULL
+        rc = added != nullptr
                  ? edit_file(&(struct edit){ .ending = added }, path, path, msg)
                  : -ENOMEM;
         free(added);
@@ -347,9 +348,10 @@ static int read_conf(const char *dir,
 {
     static const struct setting rows[] = {
         SETTING_TEXT("data", data, setting_set_text, "DIR", setting_required,
-                     NULL),
-        SETTING_TEXT("metadata", metadata, setting_set_text, "DIR", NULL, NULL),
-        SETTING_OTHER("authority", set_authority, "FILE", NULL, NULL),
+                     nullptr),
+        SETTING_TEXT("metadata", metadata, setting_set_text, "DIR", nullptr,
+                     nullptr),
+        SETTING_OTHER("authority", set_authority, "FILE", nullptr, nullptr),
     };
     static const struct setting_table table =
         SETTING_TABLE("node", SETTING_STYLE_KEY, rows);
@@ -359,7 +361,7 @@ static int read_conf(const char *dir,
     int rc = node_files_path(dir, name, path, msg);
 
     *ret_conf = (struct node_files_conf){
-        .id = (uint32_t)strtoul(name + strlen(CONF_PREFIX), NULL, 10)
+        .id = (uint32_t)strtoul(name + strlen(CONF_PREFIX), nullptr, 10)
     };
     return rc != 0 ? rc : config_read(path, &format, ret_conf, msg);
 }
@@ -374,7 +376,7 @@ int node_files_list(const char *dir,
                     struct node_files_list *list,
                     struct errmsg *msg)
 {
-    struct dirent **entries = NULL;
+    struct dirent **entries = nullptr;
     int n = scandir(dir, &entries, is_conf, versionsort);
     int rc = n >= 0 || errno == ENOENT ? 0 : -errno;
 
@@ -414,5 +416,5 @@ const struct node_files_conf *node_files_find(
             return &list->confs[i];
         }
     }
-    return NULL;
+    return nullptr;
 }

@@ -24,9 +24,9 @@ static void offer_subcommands(const struct tree_group *group,
 {
     const struct tree_command *command = group->subcommands;
 
-    for (; command != NULL && command->word != NULL; command++) {
+    for (; command != nullptr && command->word != nullptr; command++) {
         bool has_infix =
-            group->infix != NULL && (command->flags & TREE_NO_INFIX) == 0;
+            group->infix != nullptr && (command->flags & TREE_NO_INFIX) == 0;
         char name[64];
 
         (void)snprintf(name, sizeof name, "%s %s%s%s", group->name,
@@ -47,19 +47,19 @@ static const struct tree_group *find_group(
     if (strcmp(word, "--version") == 0) {
         return &version_group;
     }
-    for (size_t i = 0; groups[i] != NULL; i++) {
+    for (size_t i = 0; groups[i] != nullptr; i++) {
         if (strcmp(groups[i]->name, word) == 0) {
             return groups[i];
         }
         suggestion_offer(&near, groups[i]->name);
     }
     suggestion_offer(&near, "--version");
-    for (size_t i = 0; groups[i] != NULL; i++) {
+    for (size_t i = 0; groups[i] != nullptr; i++) {
         offer_subcommands(groups[i], &near);
     }
     errmsg_set(msg, "unknown command '%s'%s: see gabion --help", word,
                near.text);
-    return NULL;
+    return nullptr;
 }
 
 /* Set the command of the call's group. Returns the index of its last word in
@@ -73,24 +73,24 @@ static int find_command(struct tree_call *call,
     bool has_infix;
     int index;
 
-    assert(argc == 2 || argv[2] != NULL);
-    has_infix = group->infix != NULL &&
+    assert(argc == 2 || argv[2] != nullptr);
+    has_infix = group->infix != nullptr &&
                 (argc == 2 || strcmp(argv[2], group->infix) == 0);
     index = has_infix ? 3 : 2;
     call->command =
-        tree_command_find(group, index < argc ? argv[index] : NULL, msg);
-    if (group->infix != NULL && !has_infix &&
-        (call->command == NULL ||
+        tree_command_find(group, index < argc ? argv[index] : nullptr, msg);
+    if (group->infix != nullptr && !has_infix &&
+        (call->command == nullptr ||
          (call->command->flags & TREE_NO_INFIX) == 0)) {
         errmsg_set(msg, "unknown subcommand '%s': use gabion %s %s", argv[2],
                    group->name, group->infix);
         return -EINVAL;
     }
-    if (call->command == NULL) {
+    if (call->command == nullptr) {
         return -EINVAL;
     }
     call->flags = group->flags | call->command->flags;
-    return call->command->word != NULL ? index : index - 1;
+    return call->command->word != nullptr ? index : index - 1;
 }
 
 /* The topic of "help [COMMAND]" or "[COMMAND] --help", or else NULL. `group`
@@ -99,8 +99,8 @@ static const char *find_help_topic(const struct tree_group *group,
                                    int argc,
                                    char *const *argv)
 {
-    bool has_own_h =
-        group != NULL && tree_command_option_index(&group->command, "h") >= 0;
+    bool has_own_h = group != nullptr &&
+                     tree_command_option_index(&group->command, "h") >= 0;
 
     if (strcmp(argv[1], "help") == 0) {
         return argc > 2 ? argv[2] : "";
@@ -111,7 +111,7 @@ static const char *find_help_topic(const struct tree_group *group,
             return argv[1];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* ----------------------------------------------------- options and operands */
@@ -152,7 +152,7 @@ static struct option_list list_options(struct tree_call *call)
     if ((call->flags & TREE_NO_JSON) == 0) {
         add_option(&list, "json", &call->arena);
     }
-    for (size_t i = 0; i < TREE_OPTIONS_MAX && names[i] != NULL; i++) {
+    for (size_t i = 0; i < TREE_OPTIONS_MAX && names[i] != nullptr; i++) {
         add_option(&list, names[i], &call->arena);
     }
     return list;
@@ -166,9 +166,9 @@ static int take_option(struct tree_call *call,
     const struct tree_parser *parser = call->group->parsers;
     int index = tree_command_option_index(call->command, name);
 
-    assert(name != NULL);
+    assert(name != nullptr);
     if (index >= 0) {
-        call->values[index] = value != NULL ? value : "";
+        call->values[index] = value != nullptr ? value : "";
     } else if (strcmp(name, "identity") == 0) {
         call->identity = value;
     } else if (strcmp(name, "json") == 0) {
@@ -176,7 +176,7 @@ static int take_option(struct tree_call *call,
     } else {
         return argument_add_seeds(call, "--cluster", value, msg);
     }
-    for (; parser != NULL && parser->option != NULL; parser++) {
+    for (; parser != nullptr && parser->option != nullptr; parser++) {
         if (strcmp(parser->option, name) == 0) {
             return parser->parse(call, value, msg);
         }
@@ -188,7 +188,7 @@ static size_t count_required(const struct tree_command *command)
 {
     size_t n = 0;
 
-    while (n < TREE_OPERANDS_MAX && command->required[n] != NULL) {
+    while (n < TREE_OPERANDS_MAX && command->required[n] != nullptr) {
         n++;
     }
     return n;
@@ -209,7 +209,7 @@ static int parse_operand(struct tree_call *call,
         errmsg_set(msg, "unexpected argument '%s': see --help", word);
         return -EINVAL;
     }
-    return command->parse_operand != NULL
+    return command->parse_operand != nullptr
                ? command->parse_operand(call, word, msg)
                : 0;
 }
@@ -247,7 +247,8 @@ static int parse_words(struct tree_call *call,
     if (rc == 0 && call->n_operands < count_required(command)) {
         rc = argument_missing(command->required[call->n_operands], msg);
     }
-    return rc == 0 && command->check != NULL ? command->check(call, msg) : rc;
+    return rc == 0 && command->check != nullptr ? command->check(call, msg)
+                                                : rc;
 }
 
 /* -------------------------------------------------------------- the cluster */
@@ -289,13 +290,14 @@ static int parse_line(const struct tree_group *const *groups,
     if (argc < 2) {
         return argument_refuse("missing command: see gabion --help", msg);
     }
-    topic = find_help_topic(find_group(groups, argv[1], NULL), argc, argv);
-    if (topic != NULL && (topic[0] == '-' || topic[0] == '\0')) {
+    topic = find_help_topic(find_group(groups, argv[1], nullptr), argc, argv);
+    if (topic != nullptr && (topic[0] == '-' || topic[0] == '\0')) {
         return 0;
     }
-    ret_call->group = find_group(groups, topic != NULL ? topic : argv[1], msg);
-    if (ret_call->group == NULL || topic != NULL) {
-        return ret_call->group != NULL ? 0 : -EINVAL;
+    ret_call->group =
+        find_group(groups, topic != nullptr ? topic : argv[1], msg);
+    if (ret_call->group == nullptr || topic != nullptr) {
+        return ret_call->group != nullptr ? 0 : -EINVAL;
     }
     last = find_command(ret_call, argc, argv, msg);
     if (last < 0) {

@@ -21,17 +21,17 @@ const struct tree_command *tree_command_find(const struct tree_group *group,
     struct suggestion near = { .word = word };
 
     /* A word with a slash is an operand, as in `gabion identity admin/ann`. */
-    if (command == NULL ||
-        (group->command.run != NULL &&
-         (word == NULL || word[0] == '-' || strchr(word, '/') != NULL))) {
+    if (command == nullptr ||
+        (group->command.run != nullptr &&
+         (word == nullptr || word[0] == '-' || strchr(word, '/') != nullptr))) {
         return &group->command;
     }
-    if (word == NULL) {
+    if (word == nullptr) {
         errmsg_set(msg, "missing subcommand: see gabion %s --help",
                    group->name);
-        return NULL;
+        return nullptr;
     }
-    for (; command->word != NULL; command++) {
+    for (; command->word != nullptr; command++) {
         if (strcmp(command->word, word) == 0) {
             return command;
         }
@@ -39,7 +39,7 @@ const struct tree_command *tree_command_find(const struct tree_group *group,
     }
     errmsg_set(msg, "unknown subcommand '%s'%s: see gabion %s --help", word,
                near.text, group->name);
-    return NULL;
+    return nullptr;
 }
 
 int tree_command_option_index(const struct tree_command *command,
@@ -48,7 +48,7 @@ int tree_command_option_index(const struct tree_command *command,
     const char *const *options = command->options;
     size_t length = strlen(name);
 
-    for (size_t i = 0; i < TREE_OPTIONS_MAX && options[i] != NULL; i++) {
+    for (size_t i = 0; i < TREE_OPTIONS_MAX && options[i] != nullptr; i++) {
         if (strcspn(options[i], "=") == length &&
             strncmp(options[i], name, length) == 0) {
             return (int)i;
@@ -59,27 +59,27 @@ int tree_command_option_index(const struct tree_command *command,
 
 const char *tree_call_option(const struct tree_call *call, const char *name)
 {
-    int index = call->command != NULL
+    int index = call->command != nullptr
                     ? tree_command_option_index(call->command, name)
                     : -1;
 
-    return index >= 0 ? call->values[index] : NULL;
+    return index >= 0 ? call->values[index] : nullptr;
 }
 
 bool tree_call_has(const struct tree_call *call, const char *name)
 {
-    return tree_call_option(call, name) != NULL;
+    return tree_call_option(call, name) != nullptr;
 }
 
 bool tree_call_is(const struct tree_call *call, const char *word)
 {
-    return call->command->word != NULL &&
+    return call->command->word != nullptr &&
            strcmp(call->command->word, word) == 0;
 }
 
 FILE *tree_call_progress_file(const struct tree_call *call)
 {
-    return isatty(STDERR_FILENO) == 1 || !call->json ? stderr : NULL;
+    return isatty(STDERR_FILENO) == 1 || !call->json ? stderr : nullptr;
 }
 
 int tree_call_connect(const struct tree_call *call,

@@ -13,8 +13,8 @@ static int resize(void *array, size_t n, size_t size)
     size_t total;
 
     memcpy(&items, array, sizeof items);
-    items = ckd_mul(&total, n, size) ? NULL : realloc(items, total);
-    if (items == NULL) {
+    items = ckd_mul(&total, n, size) ? nullptr : realloc(items, total);
+    if (items == nullptr) {
         return -ENOMEM;
     }
     memcpy(array, &items, sizeof items);

@@ -17,11 +17,11 @@ static uint8_t *allocate_data(size_t size)
     size_t skipped;
 
     if (ckd_add(&size, size, 2 * ALIGNMENT - 1)) {
-        return NULL;
+        return nullptr;
     }
     start = malloc(size / ALIGNMENT * ALIGNMENT);
-    if (start == NULL) {
-        return NULL;
+    if (start == nullptr) {
+        return nullptr;
     }
     skipped = ALIGNMENT - (uintptr_t)start % ALIGNMENT;
     start[skipped - 1] = (uint8_t)skipped;
@@ -30,7 +30,7 @@ static uint8_t *allocate_data(size_t size)
 
 void buf_free_data(uint8_t *data)
 {
-    if (data != NULL) {
+    if (data != nullptr) {
         assert(data[-1] > 0 && data[-1] <= ALIGNMENT);
         free(data - data[-1]);
     }
@@ -40,13 +40,13 @@ struct buf *buf_new(size_t size)
 {
     struct buf *buf = calloc(1, sizeof *buf);
 
-    if (buf == NULL) {
-        return NULL;
+    if (buf == nullptr) {
+        return nullptr;
     }
     buf->data = allocate_data(size);
-    if (buf->data == NULL) {
+    if (buf->data == nullptr) {
         free(buf);
-        return NULL;
+        return nullptr;
     }
     buf->size = size;
     buf->refs = 1;
@@ -61,11 +61,11 @@ struct buf *buf_ref(struct buf *buf)
 
 void buf_unref(struct buf *buf)
 {
-    if (buf == NULL ||
+    if (buf == nullptr ||
         __atomic_sub_fetch(&buf->refs, 1, __ATOMIC_ACQ_REL) > 0) {
         return;
     }
-    if (buf->on_free != NULL) {
+    if (buf->on_free != nullptr) {
         buf->on_free(buf, buf->context);
     }
     buf_free_data(buf->data);

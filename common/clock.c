@@ -72,7 +72,7 @@ static void *keep_ticking(void *context)
     const struct timespec period = { .tv_nsec = TICK_MS * NS_PER_MS };
 
     for (;;) {
-        (void)nanosleep(&period, NULL);
+        (void)nanosleep(&period, nullptr);
         tick();
     }
     return context;
@@ -84,7 +84,7 @@ int clock_skip_pauses(void)
     int rc;
 
     tick();
-    rc = -pthread_create(&thread, NULL, keep_ticking, NULL);
+    rc = -pthread_create(&thread, nullptr, keep_ticking, nullptr);
     if (rc != 0) {
         __atomic_store_n(&limit_ns, INT64_MAX, __ATOMIC_RELEASE);
         return rc;

@@ -8,7 +8,7 @@
 void coarse_set_close(struct coarse_set *set)
 {
     free(set->keys);
-    *set = (struct coarse_set){ .keys = NULL };
+    *set = (struct coarse_set){ .keys = nullptr };
 }
 
 static void add_all(struct coarse_set *set)

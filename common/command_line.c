@@ -27,7 +27,7 @@ static bool is_full_name(const struct option *options, const char *word)
 {
     size_t length = strcspn(word + 2, "=");
 
-    for (; options->name != NULL; options++) {
+    for (; options->name != nullptr; options++) {
         if (strlen(options->name) == length &&
             memcmp(options->name, word + 2, length) == 0) {
             return true;
@@ -45,7 +45,7 @@ static void describe_unknown(const struct option *options,
     struct suggestion near = { .word = name };
 
     (void)snprintf(name, sizeof name, "%.*s", (int)strcspn(start, "="), start);
-    for (; options->name != NULL; options++) {
+    for (; options->name != nullptr; options++) {
         char shown[sizeof name];
 
         (void)snprintf(shown, sizeof shown, "--%s", options->name);
@@ -79,7 +79,8 @@ int command_line_next(struct command_line *line, struct errmsg *msg)
     word = line->argv[index];
     is_long = strncmp(word, "--", 2) == 0;
     key = /* NOLINTNEXTLINE(concurrency-mt-unsafe): see the header */
-        getopt_long(line->argc, line->argv, line->letters, line->options, NULL);
+        getopt_long(line->argc, line->argv, line->letters, line->options,
+                    nullptr);
     if (key == -1) {
         line->is_past_options = true;
         return next_operand(line);

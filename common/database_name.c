@@ -32,12 +32,12 @@ static const struct rule *find_rule(const char *name, size_t *ret_stem_length)
         size_t n = strlen(rule->suffix);
 
         if (length >= n && memcmp(name + length - n, rule->suffix, n) == 0 &&
-            (length > n ? rule->database == NULL : !rule->needs_stem)) {
+            (length > n ? rule->database == nullptr : !rule->needs_stem)) {
             *ret_stem_length = length - n;
             return rule;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 struct database_name database_name_parse(const char *name)
@@ -45,7 +45,8 @@ struct database_name database_name_parse(const char *name)
     size_t stem_length = 0;
     const struct rule *rule = find_rule(name, &stem_length);
 
-    return (struct database_name){ rule != NULL ? rule->role : DATABASE_NO_ROLE,
+    return (struct database_name){ rule != nullptr ? rule->role
+                                                   : DATABASE_NO_ROLE,
                                    stem_length };
 }
 
@@ -62,10 +63,10 @@ bool database_name_belongs_to(const char *name,
     size_t stem_length = 0;
     const struct rule *rule = find_rule(name, &stem_length);
 
-    if (rule == NULL || rule->role != role) {
+    if (rule == nullptr || rule->role != role) {
         return false;
     }
-    return rule->database != NULL
+    return rule->database != nullptr
                ? strcmp(database, rule->database) == 0
                : strlen(database) == stem_length &&
                      memcmp(name, database, stem_length) == 0;

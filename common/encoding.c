@@ -14,9 +14,9 @@ static const char base64_digits[] =
 /* Return the position of `c` among the digits, or -1. */
 static int digit_value(const char *digits, int c)
 {
-    const char *found = c != '\0' ? strchr(digits, c) : NULL;
+    const char *found = c != '\0' ? strchr(digits, c) : nullptr;
 
-    return found != NULL ? (int)(found - digits) : -1;
+    return found != nullptr ? (int)(found - digits) : -1;
 }
 
 static int hex_value(char c)

@@ -18,7 +18,7 @@ void errmsg_set(struct errmsg *msg, const char *format, ...)
 {
     va_list args;
 
-    if (msg == NULL) {
+    if (msg == nullptr) {
         return;
     }
     va_start(args, format);
@@ -42,7 +42,7 @@ const char *err_text(int error)
     if (number == ENOEXEC) {
         return "Internal error: SQLite rejects a statement of this program";
     }
-    return text != NULL ? text : "unknown error";
+    return text != nullptr ? text : "unknown error";
 }
 
 const char *err_exec_text(int error)

@@ -17,9 +17,9 @@ static int write_loop(int fd,
                       const uint64_t *offset)
 {
     for (size_t done = 0; done < size;) {
-        ssize_t n = offset == NULL ? write(fd, data + done, size - done)
-                                   : pwrite(fd, data + done, size - done,
-                                            (off_t)(*offset + done));
+        ssize_t n = offset == nullptr ? write(fd, data + done, size - done)
+                                      : pwrite(fd, data + done, size - done,
+                                               (off_t)(*offset + done));
 
         if (n > 0) {
             done += (size_t)n;
@@ -34,7 +34,7 @@ static int write_loop(int fd,
 
 int fd_write_all(int fd, const void *data, size_t size)
 {
-    return write_loop(fd, data, size, NULL);
+    return write_loop(fd, data, size, nullptr);
 }
 
 int fd_pwrite_all(int fd, const void *data, size_t size, uint64_t offset)
@@ -51,9 +51,9 @@ static ssize_t read_loop(int fd,
     size_t done = 0;
 
     while (done < size) {
-        ssize_t n = offset == NULL ? read(fd, data + done, size - done)
-                                   : pread(fd, data + done, size - done,
-                                           (off_t)(*offset + done));
+        ssize_t n = offset == nullptr ? read(fd, data + done, size - done)
+                                      : pread(fd, data + done, size - done,
+                                              (off_t)(*offset + done));
 
         if (n > 0) {
             done += (size_t)n;
@@ -68,7 +68,7 @@ static ssize_t read_loop(int fd,
 
 ssize_t fd_read_all(int fd, void *data, size_t size)
 {
-    return read_loop(fd, data, size, NULL);
+    return read_loop(fd, data, size, nullptr);
 }
 
 ssize_t fd_pread_all(int fd, void *data, size_t size, uint64_t offset)
@@ -122,11 +122,12 @@ int fd_replace_file(int dir, const char *name, const void *data, size_t size)
 int fd_open_parent(const char *path)
 {
     const char *slash = strrchr(path, '/');
-    char *directory =
-        slash == NULL ? strdup(".") : strndup(path, (size_t)(slash - path) + 1);
+    char *directory = slash == nullptr
+                          ? strdup(".")
+                          : strndup(path, (size_t)(slash - path) + 1);
     int fd;
 
-    if (directory == NULL) {
+    if (directory == nullptr) {
         return -ENOMEM;
     }
     fd = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);

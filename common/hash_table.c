@@ -32,35 +32,36 @@ void hash_table_close(struct hash_table *table)
 
 static struct hash_link *chain_of(const struct hash_table *table, uint64_t hash)
 {
-    return table->buckets != NULL ? table->buckets[hash & table->mask]
-                                  : table->initial;
+    return table->buckets != nullptr ? table->buckets[hash & table->mask]
+                                     : table->initial;
 }
 
 static struct hash_link **bucket_of(struct hash_table *table, uint64_t hash)
 {
-    return table->buckets != NULL ? &table->buckets[hash & table->mask]
-                                  : &table->initial;
+    return table->buckets != nullptr ? &table->buckets[hash & table->mask]
+                                     : &table->initial;
 }
 
 static void grow(struct hash_table *table)
 {
-    size_t n = table->buckets != NULL ? 2 * (table->mask + 1) : BUCKETS_MIN;
+    size_t n = table->buckets != nullptr ? 2 * (table->mask + 1) : BUCKETS_MIN;
     struct hash_link **buckets = calloc(n, sizeof(struct hash_link *));
 
-    if (buckets == NULL) {
+    if (buckets == nullptr) {
         return;
     }
     for (size_t i = 0; i <= table->mask; i++) {
-        struct hash_link *reversed = NULL;
+        struct hash_link *reversed = nullptr;
         struct hash_link *next;
 
         /* Reverse each chain twice, so that equal hashes keep their order. */
-        for (struct hash_link *at = chain_of(table, i); at != NULL; at = next) {
+        for (struct hash_link *at = chain_of(table, i); at != nullptr;
+             at = next) {
             next = at->next;
             at->next = reversed;
             reversed = at;
         }
-        for (struct hash_link *at = reversed; at != NULL; at = next) {
+        for (struct hash_link *at = reversed; at != nullptr; at = next) {
             next = at->next;
             at->next = buckets[at->hash & (n - 1)];
             buckets[at->hash & (n - 1)] = at;
@@ -69,7 +70,7 @@ static void grow(struct hash_table *table)
     free(table->buckets);
     table->buckets = buckets;
     table->mask = n - 1;
-    table->initial = NULL;
+    table->initial = nullptr;
 }
 
 void hash_table_insert(struct hash_table *table,
@@ -92,7 +93,7 @@ void hash_table_remove(struct hash_table *table, struct hash_link *link)
     struct hash_link **place = bucket_of(table, link->hash);
 
     while (*place != link) {
-        assert(*place != NULL);
+        assert(*place != nullptr);
         place = &(*place)->next;
     }
     *place = link->next;
@@ -101,7 +102,7 @@ void hash_table_remove(struct hash_table *table, struct hash_link *link)
 
 static struct hash_link *first_match(struct hash_link *link, uint64_t hash)
 {
-    while (link != NULL && link->hash != hash) {
+    while (link != nullptr && link->hash != hash) {
         link = link->next;
     }
     return link;
@@ -120,9 +121,9 @@ struct hash_link *hash_table_find_next(const struct hash_link *link)
 static struct hash_link *first_from(const struct hash_table *table,
                                     size_t index)
 {
-    struct hash_link *link = NULL;
+    struct hash_link *link = nullptr;
 
-    for (; link == NULL && index <= table->mask; index++) {
+    for (; link == nullptr && index <= table->mask; index++) {
         link = chain_of(table, index);
     }
     return link;
@@ -130,13 +131,13 @@ static struct hash_link *first_from(const struct hash_table *table,
 
 struct hash_link *hash_table_first(const struct hash_table *table)
 {
-    return table->n_entries > 0 ? first_from(table, 0) : NULL;
+    return table->n_entries > 0 ? first_from(table, 0) : nullptr;
 }
 
 struct hash_link *hash_table_next(const struct hash_table *table,
                                   const struct hash_link *link)
 {
-    return link->next != NULL
+    return link->next != nullptr
                ? link->next
                : first_from(table, (link->hash & table->mask) + 1);
 }

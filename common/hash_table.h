@@ -81,7 +81,7 @@ struct hash_link *hash_table_bucket(const struct hash_table *table,
 
 static inline void *hash_link_entry(struct hash_link *link, size_t offset)
 {
-    return link != NULL ? (char *)link - offset : NULL;
+    return link != nullptr ? (char *)link - offset : nullptr;
 }
 
 /* The entry that embeds `link` as `member`; NULL if `link` is NULL. */
@@ -92,13 +92,13 @@ static inline void *hash_link_entry(struct hash_link *link, size_t offset)
  * `link`. The body may remove and free the current entry, but must not remove
  * another one or insert one. */
 // NOLINTBEGIN(bugprone-macro-parentheses): `link` is a declarator
-#define HASH_TABLE_FOR_EACH(link, table)                                  \
-    for (struct hash_link *link = hash_table_first(table), *link##_next;  \
-         link != NULL && (link##_next = hash_table_next(table, link), 1); \
+#define HASH_TABLE_FOR_EACH(link, table)                                     \
+    for (struct hash_link *link = hash_table_first(table), *link##_next;     \
+         link != nullptr && (link##_next = hash_table_next(table, link), 1); \
          link = link##_next)
 
 #define HASH_TABLE_FOR_EACH_MATCH(link, table, hash)                          \
     for (struct hash_link *link = hash_table_find(table, hash), *link##_next; \
-         link != NULL && (link##_next = hash_table_find_next(link), 1);       \
+         link != nullptr && (link##_next = hash_table_find_next(link), 1);    \
          link = link##_next)
 // NOLINTEND(bugprone-macro-parentheses)

@@ -70,7 +70,7 @@ void local_inode_set_xattr(struct local_inode *inode,
     free(inode->acl);
     inode->acl = malloc(size);
     inode->acl_size = size;
-    if (inode->acl != NULL) {
+    if (inode->acl != nullptr) {
         memcpy(inode->acl, value, size);
     } else {
         local_inode_note_failure(inode, name, -ENOMEM);
@@ -83,10 +83,10 @@ int local_inode_finish(struct local_inode *inode, struct errmsg *msg)
                                       timespec_of_ns(inode->mtime_ns) };
     bool is_open = *inode->name == '\0';
 
-    if (inode->acl != NULL) {
+    if (inode->acl != nullptr) {
         set_xattr(inode, ACL_XATTR_ACCESS, inode->acl, inode->acl_size);
         free(inode->acl);
-        inode->acl = NULL;
+        inode->acl = nullptr;
     }
     if (!S_ISLNK(inode->mode) &&
         (is_open ? fchmod(inode->fd, inode->mode & ALLPERMS)

@@ -32,10 +32,10 @@ static const char *name_of(const char *path)
 
 static void leave(struct local_tree *tree)
 {
-    if (tree->entered != NULL) {
+    if (tree->entered != nullptr) {
         (void)close(tree->dir);
         free(tree->entered);
-        tree->entered = NULL;
+        tree->entered = nullptr;
     }
 }
 
@@ -46,17 +46,17 @@ void local_tree_close(struct local_tree *tree)
         free(tree->deferred[--tree->n_deferred].path);
     }
     free(tree->deferred);
-    tree->deferred = NULL;
+    tree->deferred = nullptr;
 }
 
 /* Enter a child of the last directory: the first `length` bytes of `path`. */
 static int descend(struct local_tree *tree, const char *path, size_t length)
 {
-    int parent = tree->entered != NULL ? tree->dir : tree->root;
+    int parent = tree->entered != nullptr ? tree->dir : tree->root;
     char *child = strndup(path, length);
     int dir;
 
-    if (child == NULL) {
+    if (child == nullptr) {
         return -ENOMEM;
     }
     dir = local_tree_open_directory(parent, name_of(child));
@@ -77,7 +77,7 @@ static int descend(struct local_tree *tree, const char *path, size_t length)
  * descriptor that is valid until the next call, or an error. */
 static int enter(struct local_tree *tree, const char *path, size_t length)
 {
-    size_t done = tree->entered != NULL ? strlen(tree->entered) : 0;
+    size_t done = tree->entered != nullptr ? strlen(tree->entered) : 0;
     int dir = tree->dir;
 
     if (done == 0 || done > length || memcmp(tree->entered, path, done) != 0 ||
@@ -187,7 +187,7 @@ int local_tree_defer_flags(struct local_tree *tree,
         return 0;
     }
     if (ARRAY_GROW(&tree->deferred, tree->n_deferred) != 0 ||
-        (copy = strdup(path)) == NULL) {
+        (copy = strdup(path)) == nullptr) {
         return -ENOMEM;
     }
     tree->deferred[tree->n_deferred].path = copy;

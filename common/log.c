@@ -50,7 +50,7 @@ void log_use_journal(log_sender *sender)
     (void)fstat(STDERR_FILENO, &own);
     (void)snprintf(name, sizeof name, "%ju:%ju", (uintmax_t)own.st_dev,
                    (uintmax_t)own.st_ino);
-    journal = stream != NULL && strcmp(stream, name) == 0 ? sender : NULL;
+    journal = stream != nullptr && strcmp(stream, name) == 0 ? sender : nullptr;
 }
 
 /* Write the prefix of a line. Returns its length. */
@@ -60,7 +60,7 @@ static size_t write_head(char *line, size_t size, enum log_level level)
     struct tm utc;
     size_t n;
 
-    if (journal != NULL) {
+    if (journal != nullptr) {
         return (size_t)snprintf(line, size, "<%d>", journal_priorities[level]);
     }
     (void)clock_gettime(CLOCK_REALTIME, &now);
@@ -81,7 +81,7 @@ static void write_line(enum log_level level, const char *format, va_list args)
     length = vsnprintf(line + n, sizeof line - n - 1, format, args);
     if (length > 0) {
         err_sanitize(line + n);
-        if (journal != NULL &&
+        if (journal != nullptr &&
             journal(journal_priorities[level], line + n) == 0) {
             return;
         }

@@ -29,7 +29,7 @@ static int open_in(int dir, const char *path, int flags)
 int log_file_open(const char *path)
 {
     const char *slash = strrchr(path, '/');
-    const char *last = slash != NULL ? slash + 1 : path;
+    const char *last = slash != nullptr ? slash + 1 : path;
     char parent[PATH_MAX];
     struct stat file;
     int rc = open_in(AT_FDCWD, path, 0);

@@ -32,7 +32,7 @@ static uint64_t get(const uint64_t *count)
  * a peer may send, is counted in the last slot. */
 static void add_error(struct metric_calls *calls, int error)
 {
-    unsigned i = strerrorname_np(error) != NULL ? 0 : METRIC_ERRORS - 1;
+    unsigned i = strerrorname_np(error) != nullptr ? 0 : METRIC_ERRORS - 1;
 
     for (; i < METRIC_ERRORS - 1; i++) {
         int *place = &calls->errors[i].error;
@@ -83,7 +83,7 @@ struct metric_table {
 int metric_table_new(struct metric_table **ret_table)
 {
     *ret_table = calloc(1, sizeof **ret_table);
-    return *ret_table != NULL ? 0 : -ENOMEM;
+    return *ret_table != nullptr ? 0 : -ENOMEM;
 }
 
 void metric_table_free(struct metric_table *table)
@@ -110,7 +110,7 @@ struct metric_calls *metric_table_get(struct metric_table *table,
         struct entry *entry = &table->entries[(first + i) % METRIC_TABLE_SIZE];
         const char *taken = __atomic_load_n(&entry->name, __ATOMIC_ACQUIRE);
 
-        if (taken == NULL &&
+        if (taken == nullptr &&
             __atomic_compare_exchange_n(&entry->name, &taken, name, false,
                                         __ATOMIC_ACQ_REL, __ATOMIC_ACQUIRE)) {
             return &entry->calls;
@@ -119,7 +119,7 @@ struct metric_calls *metric_table_get(struct metric_table *table,
             return &entry->calls;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static uint64_t count_calls(const struct metric_calls *calls)
@@ -143,7 +143,7 @@ void metric_table_sum(const struct metric_table *table,
         const struct entry *entry = &table->entries[i];
         const char *taken = __atomic_load_n(&entry->name, __ATOMIC_ACQUIRE);
 
-        if (taken != NULL && strcmp(taken, name) == 0) {
+        if (taken != nullptr && strcmp(taken, name) == 0) {
             *ret_n = count_calls(&entry->calls);
             *ret_sum_ns = get(&entry->calls.sum_ns);
             return;
@@ -158,7 +158,7 @@ void metric_table_add(struct metric_table *table,
 {
     struct metric_calls *calls = metric_table_get(table, name);
 
-    if (calls != NULL) {
+    if (calls != nullptr) {
         metric_calls_add(calls, error, duration_ns);
     }
 }
@@ -216,7 +216,7 @@ void metric_write(FILE *page,
                   double value)
 {
     metric_begin(page, name, type, help);
-    metric_sample(page, name, NULL, 0, value);
+    metric_sample(page, name, nullptr, 0, value);
 }
 
 /* The samples of a histogram; `label`, if not NULL, is on each of them. */
@@ -225,12 +225,12 @@ static void write_histogram(FILE *page,
                             const struct metric_label *label,
                             const struct metric_calls *calls)
 {
-    struct metric_label labels[2] = { { NULL, NULL } };
-    size_t n_labels = label != NULL ? 1 : 0;
+    struct metric_label labels[2] = { { nullptr, nullptr } };
+    size_t n_labels = label != nullptr ? 1 : 0;
     char part[128];
     uint64_t n = 0;
 
-    if (label != NULL) {
+    if (label != nullptr) {
         labels[0] = *label;
     }
     labels[n_labels].name = "le";
@@ -253,7 +253,7 @@ void metric_write_calls(FILE *page,
                         const struct metric_calls *calls)
 {
     metric_begin(page, name, METRIC_HISTOGRAM, help);
-    write_histogram(page, name, NULL, calls);
+    write_histogram(page, name, nullptr, calls);
 }
 
 static void write_errors(FILE *page,
@@ -263,10 +263,10 @@ static void write_errors(FILE *page,
     for (unsigned i = 0; i < METRIC_ERRORS; i++) {
         int error =
             __atomic_load_n(&entry->calls.errors[i].error, __ATOMIC_RELAXED);
-        const char *text = error != 0 ? strerrorname_np(error) : NULL;
+        const char *text = error != 0 ? strerrorname_np(error) : nullptr;
         const struct metric_label labels[] = {
             { names->label, entry->name },
-            { "error", text != NULL ? text : "other" }
+            { "error", text != nullptr ? text : "other" }
         };
         uint64_t n = get(&entry->calls.errors[i].n);
 
@@ -279,7 +279,7 @@ static void write_errors(FILE *page,
 /* Whether the entry has counted any call. */
 static bool is_used(const struct entry *entry)
 {
-    return __atomic_load_n(&entry->name, __ATOMIC_ACQUIRE) != NULL &&
+    return __atomic_load_n(&entry->name, __ATOMIC_ACQUIRE) != nullptr &&
            count_calls(&entry->calls) > 0;
 }
 
@@ -299,7 +299,7 @@ void metric_write_table(FILE *page,
             write_histogram(page, names->seconds, &label, &entry->calls);
         }
     }
-    if (names->errors == NULL) {
+    if (names->errors == nullptr) {
         return;
     }
     (void)snprintf(help, sizeof help, "%s that ended with an error",

@@ -32,7 +32,7 @@ static enum MHD_Result answer(struct MHD_Connection *connection,
         MHD_create_response_from_buffer(size, text, MHD_RESPMEM_MUST_FREE);
     enum MHD_Result result;
 
-    if (response == NULL) {
+    if (response == nullptr) {
         free(text);
         return MHD_NO;
     }
@@ -53,19 +53,19 @@ static enum MHD_Result refuse(struct MHD_Connection *connection,
 {
     char *text = strdup(why);
 
-    return text != NULL ? answer(connection, status, text, strlen(text),
-                                 "text/plain; charset=utf-8")
-                        : MHD_NO;
+    return text != nullptr ? answer(connection, status, text, strlen(text),
+                                    "text/plain; charset=utf-8")
+                           : MHD_NO;
 }
 
 static enum MHD_Result send_page(struct metrics_http *http,
                                  struct MHD_Connection *connection)
 {
-    char *text = NULL;
+    char *text = nullptr;
     size_t size = 0;
     FILE *page = open_memstream(&text, &size);
 
-    if (page == NULL) {
+    if (page == nullptr) {
         return MHD_NO;
     }
     http->config.write(http->config.context, page);
@@ -130,22 +130,22 @@ int metrics_http_start(const struct metrics_http_config *config,
         return rc;
     }
     http = calloc(1, sizeof *http);
-    if (http == NULL) {
+    if (http == nullptr) {
         errmsg_set(msg, "%s", err_text(ENOMEM));
         return -ENOMEM;
     }
     http->config = *config;
-    http->config.address = NULL;
+    http->config.address = nullptr;
     flags |= address.ss_family == AF_INET6 ? MHD_USE_IPv6 : 0;
     http->daemon = MHD_start_daemon(
-        flags, 0, NULL, NULL, serve, http, MHD_OPTION_EXTERNAL_LOGGER, log_http,
-        NULL, MHD_OPTION_SOCK_ADDR, (struct sockaddr *)&address,
+        flags, 0, nullptr, nullptr, serve, http, MHD_OPTION_EXTERNAL_LOGGER,
+        log_http, nullptr, MHD_OPTION_SOCK_ADDR, (struct sockaddr *)&address,
         MHD_OPTION_CONNECTION_LIMIT, METRICS_HTTP_CLIENTS_MAX,
         MHD_OPTION_CONNECTION_TIMEOUT,
         config->idle_s != 0 ? config->idle_s : METRICS_HTTP_IDLE_S,
         MHD_OPTION_CONNECTION_MEMORY_LIMIT, (size_t)REQUEST_SIZE_MAX,
         MHD_OPTION_END);
-    if (http->daemon == NULL) {
+    if (http->daemon == nullptr) {
         free(http);
         return rpc_address_diagnose(config->address, msg);
     }
@@ -158,13 +158,13 @@ int metrics_http_port(const struct metrics_http *http)
     const union MHD_DaemonInfo *info =
         MHD_get_daemon_info(http->daemon, MHD_DAEMON_INFO_BIND_PORT);
 
-    assert(info != NULL);
+    assert(info != nullptr);
     return info->port;
 }
 
 void metrics_http_stop(struct metrics_http *http)
 {
-    if (http != NULL) {
+    if (http != nullptr) {
         MHD_stop_daemon(http->daemon);
         free(http);
     }

@@ -18,7 +18,7 @@ uint64_t resident_size(void)
     size = read(fd, text, sizeof text - 1);
     (void)close(fd);
     /* The second field, in pages: see proc(5). */
-    return size > 0 ? strtoull(text + strcspn(text, " "), NULL, 10) *
+    return size > 0 ? strtoull(text + strcspn(text, " "), nullptr, 10) *
                           (uint64_t)sysconf(_SC_PAGESIZE)
                     : 0;
 }

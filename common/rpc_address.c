@@ -32,7 +32,7 @@ static int parse_port(const char *text, char *port)
     size_t n = strlen(text);
 
     if (n == 0 || n > 5 || strspn(text, "0123456789") != n ||
-        strtoul(text, NULL, 10) > UINT16_MAX) {
+        strtoul(text, nullptr, 10) > UINT16_MAX) {
         return -EINVAL;
     }
     memcpy(port, text, n + 1);
@@ -42,7 +42,7 @@ static int parse_port(const char *text, char *port)
 static bool is_name(const char *host)
 {
     for (const char *p = host; *p != '\0'; p++) {
-        if (!isalnum((unsigned char)*p) && strchr("-._", *p) == NULL) {
+        if (!isalnum((unsigned char)*p) && strchr("-._", *p) == nullptr) {
             return false;
         }
     }
@@ -56,7 +56,7 @@ static int parse(const char *text, struct address *ret_address)
     struct in6_addr ip;
     size_t n;
 
-    if (colon == NULL || parse_port(colon + 1, address.port) != 0) {
+    if (colon == nullptr || parse_port(colon + 1, address.port) != 0) {
         return -EINVAL;
     }
     n = (size_t)(colon - text);
@@ -182,7 +182,7 @@ uint64_t rpc_address_host_key(const char *text)
 void rpc_address_host(const char *text, char ret_host[RPC_TARGET_SIZE_MAX])
 {
     const char *colon = strrchr(text, ':');
-    size_t length = colon != NULL ? (size_t)(colon - text) : strlen(text);
+    size_t length = colon != nullptr ? (size_t)(colon - text) : strlen(text);
 
     (void)snprintf(ret_host, RPC_TARGET_SIZE_MAX, "%.*s", (int)length, text);
 }
@@ -192,7 +192,7 @@ uint16_t rpc_address_port(const char *text)
     struct address address;
 
     return parse(text, &address) == 0
-               ? (uint16_t)strtoul(address.port, NULL, 10)
+               ? (uint16_t)strtoul(address.port, nullptr, 10)
                : 0;
 }
 
@@ -266,7 +266,7 @@ static bool is_loopback_name(const char *name)
             return true;
         }
     }
-    return strcmp(dot != NULL ? dot + 1 : name, "localhost") == 0;
+    return strcmp(dot != nullptr ? dot + 1 : name, "localhost") == 0;
 }
 
 bool rpc_address_is_loopback_socket(const struct sockaddr *address)
@@ -289,7 +289,7 @@ bool rpc_address_is_loopback_socket(const struct sockaddr *address)
 const char *rpc_address_reachable(const char *text,
                                   char buffer[RPC_TARGET_SIZE_MAX])
 {
-    struct addrinfo *infos = NULL;
+    struct addrinfo *infos = nullptr;
     struct errmsg msg = { "" };
     struct address address;
     bool is_loopback = false;
@@ -301,7 +301,7 @@ const char *rpc_address_reachable(const char *text,
     if (is_loopback_name(address.host) || look_up(text, &infos, &msg) != 0) {
         return text;
     }
-    for (struct addrinfo *info = infos; info != NULL; info = info->ai_next) {
+    for (struct addrinfo *info = infos; info != nullptr; info = info->ai_next) {
         is_loopback =
             is_loopback || rpc_address_is_loopback_socket(info->ai_addr);
     }
@@ -318,7 +318,7 @@ int rpc_address_resolve(const char *text,
                         struct sockaddr_storage *ret_socket,
                         struct errmsg *msg)
 {
-    struct addrinfo *infos = NULL;
+    struct addrinfo *infos = nullptr;
     int rc = look_up(text, &infos, msg);
 
     if (rc == 0) {
@@ -331,13 +331,13 @@ int rpc_address_resolve(const char *text,
 
 int rpc_address_diagnose(const char *text, struct errmsg *msg)
 {
-    struct addrinfo *infos = NULL;
+    struct addrinfo *infos = nullptr;
     int rc = look_up(text, &infos, msg);
 
     if (rc != 0) {
         return rc;
     }
-    for (struct addrinfo *info = infos; info != NULL && rc == 0;
+    for (struct addrinfo *info = infos; info != nullptr && rc == 0;
          info = info->ai_next) {
         rc = try_bind(info);
     }

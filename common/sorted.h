@@ -115,7 +115,7 @@ static inline void *sorted_search(const void *items,
                                   sorted_order *order,
                                   const void *wanted)
 {
-    return n > 0 ? bsearch(wanted, items, n, size, order) : NULL;
+    return n > 0 ? bsearch(wanted, items, n, size, order) : nullptr;
 }
 
 /* ----------------------------------------------------------- common orders */

@@ -39,7 +39,7 @@ static inline bool state_is_in(state_id state, uint32_t set)
 static inline const char *state_name(const struct state_machine *machine,
                                      state_id state)
 {
-    return state < STATES_MAX && machine->states[state].name != NULL
+    return state < STATES_MAX && machine->states[state].name != nullptr
                ? machine->states[state].name
                : "invalid";
 }

@@ -36,16 +36,16 @@ int access_parse(struct call *call,
     Csi__Mode mode;
     int rc = 0;
 
-    if (wanted == NULL || wanted->access_mode == NULL ||
+    if (wanted == nullptr || wanted->access_mode == nullptr ||
         wanted->access_mode->mode == CSI__MODE__UNKNOWN ||
-        (wanted->mount == NULL && wanted->block == NULL)) {
+        (wanted->mount == nullptr && wanted->block == nullptr)) {
         return CALL_FAIL(
             call, -EINVAL,
             "a volume capability with an access type and an access "
             "mode is required");
     }
     mode = wanted->access_mode->mode;
-    if (wanted->block != NULL) {
+    if (wanted->block != nullptr) {
         return CALL_FAIL(call, -EOPNOTSUPP,
                          "block volumes are not supported: use volumeMode "
                          "Filesystem");
@@ -78,7 +78,7 @@ int access_parse(struct call *call,
 int access_check_all(struct call *call, Csi__Access *const *wanted, size_t n)
 {
     struct access access;
-    int rc = access_parse(call, n > 0 ? wanted[0] : NULL, &access);
+    int rc = access_parse(call, n > 0 ? wanted[0] : nullptr, &access);
 
     for (size_t i = 1; rc == 0 && i < n; i++) {
         rc = access_parse(call, wanted[i], &access);

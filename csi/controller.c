@@ -61,8 +61,8 @@ static int choose_size(struct call *call,
                        const Csi__Range *range,
                        int64_t *ret_size)
 {
-    int64_t least = range != NULL ? range->required_bytes : 0;
-    int64_t most = range != NULL ? range->limit_bytes : 0;
+    int64_t least = range != nullptr ? range->required_bytes : 0;
+    int64_t most = range != nullptr ? range->limit_bytes : 0;
 
     if (least < 0 || most < 0) {
         return CALL_FAIL(call, -EINVAL, "the capacity is negative");
@@ -81,7 +81,7 @@ static int choose_size(struct call *call,
 
 static bool is_in_range(int64_t size, const Csi__Range *range)
 {
-    return range == NULL ||
+    return range == nullptr ||
            (size >= range->required_bytes &&
             (range->limit_bytes == 0 || size <= range->limit_bytes));
 }
@@ -92,14 +92,14 @@ static int parse_source(struct call *call,
 {
     claim->from_snapshot = "";
     claim->from_volume = "";
-    if (source == NULL) {
+    if (source == nullptr) {
         return 0;
     }
-    if ((source->snapshot == NULL) == (source->volume == NULL)) {
+    if ((source->snapshot == nullptr) == (source->volume == nullptr)) {
         return CALL_FAIL(call, -EINVAL,
                          "the source must be a snapshot or a volume");
     }
-    if (source->snapshot != NULL) {
+    if (source->snapshot != nullptr) {
         claim->from_snapshot = source->snapshot->id;
         return call_require(call, "snapshot_id", source->snapshot->id);
     }
@@ -111,7 +111,7 @@ static int parse_creation(struct call *call,
                           const Csi__CreateVolume *request,
                           struct claim *ret_claim)
 {
-    char *id = NULL;
+    char *id = nullptr;
     int rc = id_from_name(call, request->name, &id);
 
     ret_claim->id = id;
@@ -120,7 +120,7 @@ static int parse_creation(struct call *call,
                             request->n_volume_capabilities);
     }
     if (rc == 0 && (request->n_mutable_parameters > 0 ||
-                    request->accessibility_requirements != NULL)) {
+                    request->accessibility_requirements != nullptr)) {
         rc = CALL_FAIL(call, -EINVAL,
                        "mutable parameters and topologies are not supported");
     }
@@ -141,7 +141,7 @@ static int check_compatible(struct call *call,
                             const struct claim *wanted,
                             const Csi__Range *range)
 {
-    const char *difference = NULL;
+    const char *difference = nullptr;
 
     if (!is_in_range(found->size, range)) {
         difference = "another capacity";
@@ -151,7 +151,7 @@ static int check_compatible(struct call *call,
                strcmp(found->from_volume, wanted->from_volume) != 0) {
         difference = "another source";
     }
-    return difference == NULL
+    return difference == nullptr
                ? 0
                : CALL_FAIL(call, -EEXIST, "the volume %s exists with %s",
                            found->id, difference);
@@ -305,11 +305,11 @@ static int parse_expansion(struct call *call,
     const Csi__Range *range = request->capacity_range;
     int rc = call_require(call, "volume_id", request->volume_id);
 
-    if (rc == 0 && (range == NULL ||
+    if (rc == 0 && (range == nullptr ||
                     (range->required_bytes == 0 && range->limit_bytes == 0))) {
         rc = CALL_FAIL(call, -EINVAL, "capacity_range is missing");
     }
-    if (rc == 0 && request->volume_capability != NULL) {
+    if (rc == 0 && request->volume_capability != nullptr) {
         rc = require_access(call, &request->volume_capability, 1);
     }
     return rc != 0 ? rc : choose_size(call, range, ret_size);

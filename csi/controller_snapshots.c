@@ -110,7 +110,7 @@ int controller_create_snapshot(struct call *call, const void *in, void *out)
 {
     const Csi__CreateSnapshot *request = in;
     struct snapshot snapshot = { 0 };
-    char *name = NULL;
+    char *name = nullptr;
     int rc = parse_creation(call, request, &name);
 
     if (rc == 0) {
@@ -136,7 +136,7 @@ int controller_delete_snapshot(struct call *call, const void *in, void *out)
     int rc = call_require(call, "snapshot_id", id);
 
     (void)out;
-    if (rc != 0 || at == NULL) {
+    if (rc != 0 || at == nullptr) {
         return rc;
     }
     rc = enter_and_lock(call, at + 1);
@@ -148,13 +148,14 @@ int controller_delete_snapshot(struct call *call, const void *in, void *out)
 static int parse_token(struct call *call, const char *token, int64_t *ret_after)
 {
     size_t n = strlen(TOKEN_PREFIX);
-    char *end = NULL;
+    char *end = nullptr;
 
     *ret_after = -1;
     if (strncmp(token, TOKEN_PREFIX, n) == 0) {
         *ret_after = strtoll(token + n, &end, 10);
     }
-    if (token[0] != '\0' && (end == NULL || end == token + n || *end != '\0')) {
+    if (token[0] != '\0' &&
+        (end == nullptr || end == token + n || *end != '\0')) {
         return CALL_FAIL(call, -EAGAIN, "invalid starting_token '%.64s'",
                          token);
     }
@@ -177,7 +178,7 @@ int controller_list_snapshots(struct call *call, const void *in, void *out)
 {
     const Csi__ListSnapshots *request = in;
     Csi__SnapshotList *reply = out;
-    struct snapshot *snapshots = NULL;
+    struct snapshot *snapshots = nullptr;
     int64_t after = 0;
     size_t n = 0;
     int rc = request->max_entries < 0

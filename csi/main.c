@@ -54,14 +54,14 @@ static int read_options(int argc,
                         struct errmsg *msg)
 {
     static const struct option list[] = {
-        { "directory", required_argument, NULL, 'd' },
-        { "controller", no_argument, NULL, 'c' },
-        { "node", required_argument, NULL, 'n' },
-        { "endpoint", required_argument, NULL, 'e' },
-        { "register", required_argument, NULL, 'r' },
-        { "name", required_argument, NULL, 'N' },
-        { "prepare", no_argument, NULL, 'p' },
-        { "version", no_argument, NULL, 'v' },
+        { "directory", required_argument, nullptr, 'd' },
+        { "controller", no_argument, nullptr, 'c' },
+        { "node", required_argument, nullptr, 'n' },
+        { "endpoint", required_argument, nullptr, 'e' },
+        { "register", required_argument, nullptr, 'r' },
+        { "name", required_argument, nullptr, 'N' },
+        { "prepare", no_argument, nullptr, 'p' },
+        { "version", no_argument, nullptr, 'v' },
         { 0 },
     };
     const char **const texts[128] = {
@@ -74,7 +74,7 @@ static int read_options(int argc,
 
     command_line_init(&line, argc, argv, "", list);
     while ((letter = command_line_next(&line, msg)) > COMMAND_LINE_OPERAND) {
-        if (texts[letter] != NULL) {
+        if (texts[letter] != nullptr) {
             *texts[letter] = line.value;
         }
         options->is_controller |= letter == 'c';
@@ -92,7 +92,8 @@ static bool is_driver_name(const char *name)
     size_t n = strspn(name, "abcdefghijklmnopqrstuvwxyz0123456789.-");
 
     return n > 0 && n <= NAME_LENGTH_MAX && name[n] == '\0' &&
-           strchr(".-", name[0]) == NULL && strchr(".-", name[n - 1]) == NULL;
+           strchr(".-", name[0]) == nullptr &&
+           strchr(".-", name[n - 1]) == nullptr;
 }
 
 /* Returns what is wrong, or NULL. */
@@ -100,29 +101,29 @@ static const char *check_options(const struct options *options)
 {
     const struct driver *driver = &options->driver;
 
-    if (driver->directory == NULL || driver->directory[0] != '/') {
+    if (driver->directory == nullptr || driver->directory[0] != '/') {
         return "--directory needs an absolute path";
     }
     if (options->prepares) {
-        return NULL;
+        return nullptr;
     }
-    if (!options->is_controller && driver->node == NULL) {
+    if (!options->is_controller && driver->node == nullptr) {
         return "give --controller, --node or both";
     }
-    if (driver->node != NULL &&
+    if (driver->node != nullptr &&
         (driver->node[0] == '\0' || strlen(driver->node) > NODE_LENGTH_MAX)) {
         return "--node needs a name of 1 to 256 bytes";
     }
-    if (options->endpoint == NULL ||
+    if (options->endpoint == nullptr ||
         strncmp(options->endpoint, "unix:///", strlen("unix:///")) != 0) {
         return "--endpoint or $CSI_ENDPOINT must be unix:///PATH";
     }
-    if (options->registration != NULL &&
-        (options->registration[0] != '/' || driver->node == NULL)) {
+    if (options->registration != nullptr &&
+        (options->registration[0] != '/' || driver->node == nullptr)) {
         return "--register needs an absolute path, and --node";
     }
     return is_driver_name(driver->name)
-               ? NULL
+               ? nullptr
                : "--name needs a domain name of at most 63 bytes";
 }
 
@@ -160,17 +161,17 @@ static int run(struct options *options, struct errmsg *msg)
     (void)signal(SIGPIPE, SIG_IGN);
     (void)umask(066); /* only the owner may connect to the sockets */
     driver->kubelet_endpoint = path;
-    driver->remover = options->is_controller ? &remover : NULL;
-    if (driver->remover != NULL && remover_start(&remover, driver) != 0) {
+    driver->remover = options->is_controller ? &remover : nullptr;
+    if (driver->remover != nullptr && remover_start(&remover, driver) != 0) {
         errmsg_set(msg, "cannot start threads");
         return -EAGAIN;
     }
     rc = server_start(driver, path,
                       SERVICE_IDENTITY |
                           (options->is_controller ? SERVICE_CONTROLLER : 0) |
-                          (driver->node != NULL ? SERVICE_NODE : 0),
+                          (driver->node != nullptr ? SERVICE_NODE : 0),
                       msg);
-    if (rc == 0 && options->registration != NULL) {
+    if (rc == 0 && options->registration != nullptr) {
         rc = server_start(driver, options->registration, SERVICE_REGISTRATION,
                           msg);
     }
@@ -198,7 +199,7 @@ int main(int argc, char **argv)
                                                       : EXIT_SUCCESS;
     }
     mistake = rc != 0 ? msg.text : check_options(&options);
-    if (mistake != NULL) {
+    if (mistake != nullptr) {
         (void)fprintf(stderr, "gabion-csi: %s\n", mistake);
         return EXIT_USAGE;
     }

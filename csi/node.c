@@ -87,7 +87,7 @@ static int resolve_target(struct call *call,
         parent[--length] = '\0';
     }
     name = strrchr(parent, '/');
-    if (path[0] != '/' || name == NULL || length >= PATH_MAX ||
+    if (path[0] != '/' || name == nullptr || length >= PATH_MAX ||
         name[1] == '\0' || strcmp(name, "/.") == 0 ||
         strcmp(name, "/..") == 0) {
         return CALL_FAIL(
@@ -95,7 +95,7 @@ static int resolve_target(struct call *call,
             "the target '%.256s' is not an absolute path with a name", path);
     }
     *name++ = '\0';
-    if (realpath(parent[0] != '\0' ? parent : "/", real) == NULL) {
+    if (realpath(parent[0] != '\0' ? parent : "/", real) == nullptr) {
         return errno == ENOENT
                    ? CALL_FAIL(call, -ENOENT, "%s does not exist", parent)
                    : call_fail_system(call, errno, "find", parent);
@@ -126,7 +126,7 @@ static bool shows(const struct mountpoint_line *line,
 {
     struct statx st;
 
-    return volume != NULL && line->device_major == volume->stx_dev_major &&
+    return volume != nullptr && line->device_major == volume->stx_dev_major &&
            line->device_minor == volume->stx_dev_minor &&
            identify(AT_FDCWD, line->path, &st) == 0 &&
            st.stx_ino == volume->stx_ino;
@@ -142,7 +142,7 @@ static int survey_target(struct call *call,
     MOUNTPOINT_READ(table);
     struct mountpoint_line line;
 
-    *ret_survey = (struct survey){ TARGET_FREE, NULL };
+    *ret_survey = (struct survey){ TARGET_FREE, nullptr };
     if (table.rc != 0) {
         return call_fail_system(call, -table.rc, "read", MOUNTPOINT_TABLE);
     }
@@ -224,7 +224,7 @@ static int publish(struct call *call,
     if (ret_survey->state != TARGET_FREE) {
         return -EALREADY;
     }
-    if (ret_survey->elsewhere != NULL) {
+    if (ret_survey->elsewhere != nullptr) {
         return CALL_FAIL(call, -EBUSY,
                          "the access mode allows one pod, and the volume is "
                          "published at %s",
@@ -331,7 +331,7 @@ static int parse_target(struct call *call,
 /* The volume is not looked up, because it may have been deleted. */
 int node_unpublish(struct call *call, const void *in, void *out)
 {
-    struct survey survey = { TARGET_OTHER, NULL };
+    struct survey survey = { TARGET_OTHER, nullptr };
     const char *target = "";
     int rc = parse_target(call, in, "target_path", &target);
 
@@ -341,7 +341,7 @@ int node_unpublish(struct call *call, const void *in, void *out)
     }
     LOCK_GUARD(&table_lock);
     while (rc == 0 && survey.state == TARGET_OTHER) {
-        rc = survey_target(call, target, NULL, false, &survey);
+        rc = survey_target(call, target, nullptr, false, &survey);
         if (rc == 0 && survey.state == TARGET_OTHER) {
             rc = detach(call, target);
         }

@@ -158,7 +158,7 @@ static void serve(struct pool_job *link)
     /* It quotes a part of the request, which may end inside a character. */
     utf8_replace_invalid(call.msg.text);
     if (rc == 0) {
-        rpc_reply(job->request, reply, NULL, 0, 0);
+        rpc_reply(job->request, reply, nullptr, 0, 0);
     } else {
         log_warn("call failed: %s method=%s", call.msg.text,
                  strrchr(method->rpc.path, '/') + 1);
@@ -172,7 +172,7 @@ static void submit(struct rpc_request *request, void *driver)
 {
     struct job *job = malloc(sizeof *job);
 
-    if (job == NULL) {
+    if (job == nullptr) {
         rpc_reject(request, -ENOMEM, "out of memory");
         return;
     }
@@ -200,7 +200,7 @@ int server_start(const struct driver *driver,
     }
     errmsg_set(msg, "cannot start threads");
     for (size_t i = 0; rc == 0 && i < LANES; i++) {
-        if (pools[i] == NULL) {
+        if (pools[i] == nullptr) {
             rc = thread_pool_new_shared("call", lane_threads[i], &pools[i]);
         }
     }

@@ -43,7 +43,7 @@ static int show_help(struct tree_call *call, struct errmsg *msg)
     static const char *const help_option = "--help";
     const struct tree_group *group = call->group;
 
-    if (group == NULL || group == &version_group) {
+    if (group == nullptr || group == &version_group) {
         (void)fputs(overview_start, stdout);
         COMMAND_GROUPS(PRINT_HEADING, PRINT_GROUP)
         (void)fputs(overview_end, stdout);
@@ -53,7 +53,7 @@ static int show_help(struct tree_call *call, struct errmsg *msg)
         return group->command.run(call, msg);
     } else {
         (void)fputs(group->help, stdout);
-        if (group->print_help != NULL) {
+        if (group->print_help != nullptr) {
             group->print_help(stdout);
         }
     }
@@ -76,7 +76,7 @@ static int run_command(struct tree_call *call, struct errmsg *msg)
     call->progress = tree_call_progress_file(call);
     if ((call->flags & TREE_UNCONNECTED) == 0) {
         rc = tree_call_connect(call, &call->rpc, &call->map, msg);
-        assert(rc != 0 || call->map != NULL);
+        assert(rc != 0 || call->map != nullptr);
         if (rc == 0 && awaits_level(call)) {
             rc = newest_map_await_level(call->rpc, &call->map);
         }
@@ -90,8 +90,8 @@ static int run_command(struct tree_call *call, struct errmsg *msg)
     }
     cluster_map_unref(call->map);
     rpc_client_free(call->rpc);
-    call->map = NULL;
-    call->rpc = NULL;
+    call->map = nullptr;
+    call->rpc = nullptr;
     return rc;
 }
 
@@ -101,11 +101,11 @@ static int dispatch(struct tree_call *call, char *const *argv)
     struct errmsg msg = { "" };
     int rc = 0;
 
-    if (call->command == NULL) {
+    if (call->command == nullptr) {
         rc = show_help(call, &msg);
     } else if (call->group == &version_group) {
         (void)puts("gabion " GABION_VERSION);
-    } else if (call->command->run != NULL) {
+    } else if (call->command->run != nullptr) {
         rc = run_command(call, &msg);
     } else {
         program_exec("transfer", "gabion-transfer", argv);

@@ -41,11 +41,12 @@ static void block_signals(void)
     const struct sigaction ignore = { .sa_handler = SIG_IGN };
 
     (void)SIGNAL_SET_BLOCKED(SIGTERM, SIGINT, SIGHUP, SIGUSR2);
-    (void)sigaction(SIGPIPE, &ignore, NULL);
-    (void)sigaction(SIGXFSZ, &ignore, NULL); /* the log may reach `ulimit -f` */
+    (void)sigaction(SIGPIPE, &ignore, nullptr);
+    (void)sigaction(SIGXFSZ, &ignore,
+                    nullptr); /* the log may reach `ulimit -f` */
     /* An inherited SIG_IGN would discard the status of children. */
     (void)sigaction(SIGCHLD, &(struct sigaction){ .sa_handler = SIG_DFL },
-                    NULL);
+                    nullptr);
 }
 
 static int print_error(const struct errmsg *msg, int code)
@@ -111,13 +112,13 @@ static int run_in_background(const struct options *options,
     if (daemon_open_log(options->log_file, &msg) != 0 ||
         daemon_write_pid(&daemon, options->pid_file, &msg) != 0 ||
         (options->auto_unmount && auto_unmount_start(&msg) != 0) ||
-        respawn_start(&daemon, succession, options->log_file != NULL, &msg) !=
-            0) {
+        respawn_start(&daemon, succession, options->log_file != nullptr,
+                      &msg) != 0) {
         daemon_failed(&daemon, DAEMON_EXIT_MOUNT, msg.text);
         return DAEMON_EXIT_MOUNT;
     }
     /* A successful mount command prints nothing. */
-    is_quiet = !options->foreground && options->log_file == NULL &&
+    is_quiet = !options->foreground && options->log_file == nullptr &&
                options->log_level == LOG_INFO;
     log_set_level(is_quiet ? LOG_WARN : options->log_level);
     code = mount_run(options, succession, GABION_VERSION, &daemon);
@@ -129,7 +130,7 @@ static int run_in_background(const struct options *options,
 static const char *unless_in_mount(const struct succession *succession,
                                    const char *path)
 {
-    return succession_would_wait(succession, path) ? NULL : path;
+    return succession_would_wait(succession, path) ? nullptr : path;
 }
 
 /* In an upgrade, the pid file stays the old process's until the end. After an
@@ -146,7 +147,7 @@ static int run_as_successor(const struct options *options,
     block_signals();
     if (succession->fds[SUCCESSION_LEDGER] < 0) {
         daemon_resume(&daemon, peer, false);
-        if (respawn_start(&daemon, succession, options->log_file != NULL,
+        if (respawn_start(&daemon, succession, options->log_file != nullptr,
                           &msg) != 0) {
             daemon_failed(&daemon, DAEMON_EXIT_MOUNT, msg.text);
             return DAEMON_EXIT_MOUNT;
@@ -154,7 +155,7 @@ static int run_as_successor(const struct options *options,
     }
     log_under_mount_unit(succession);
     daemon_resume(&daemon, peer,
-                  !options->foreground && options->log_file == NULL);
+                  !options->foreground && options->log_file == nullptr);
     if (daemon_open_log(unless_in_mount(succession, options->log_file), &msg) !=
             0 ||
         (peer < 0 && succession_is_connected(succession) &&
@@ -176,7 +177,7 @@ static int find_mountpoint(const struct options *options,
     Gabion__MountOrigin *origin = succession->origin;
     int rc = mountpoint_take_descriptor(
         options->mountpoint, &succession->fds[SUCCESSION_DEVICE], msg);
-    char *path = NULL;
+    char *path = nullptr;
 
     origin->is_by_descriptor = succession->fds[SUCCESSION_DEVICE] >= 0;
     /* The thread ids of such a mount may be those of another pid namespace. */
@@ -193,7 +194,7 @@ static int find_mountpoint(const struct options *options,
         rc = mountpoint_check(options->mountpoint, &path, msg);
     }
     origin->mountpoint = arena_strdup(
-        &succession->arena, path != NULL ? path : options->mountpoint);
+        &succession->arena, path != nullptr ? path : options->mountpoint);
     free(path);
     return rc;
 }
@@ -256,7 +257,7 @@ static int refuse_arguments(const struct succession *succession,
 
 int main(int argc, char **argv)
 {
-    struct options options = { .source = NULL };
+    struct options options = { .source = nullptr };
     struct succession succession;
     struct errmsg msg = { "" };
     int code;

@@ -57,12 +57,12 @@ static bool parse_arguments(int argc,
 {
     int letter;
 
-    *ret_arguments = (struct arguments){ .dir = NULL };
+    *ret_arguments = (struct arguments){ .dir = nullptr };
     while ((letter = getopt(argc, argv, "flnrvN:t:")) != -1) { /* NOLINT */
         if (letter == '?') {
             return false;
         }
-        ret_arguments->skips_flush |= strchr("flN", letter) != NULL;
+        ret_arguments->skips_flush |= strchr("flN", letter) != nullptr;
     }
     ret_arguments->dir = argv[optind];
     return optind + 1 == argc;
@@ -76,13 +76,13 @@ static int open_gate(int client)
     glob_t files = { .gl_pathc = 0 };
     int fd = -1;
 
-    (void)glob("/proc/[1-9]*/stat", GLOB_NOSORT, NULL, &files); /* NOLINT */
+    (void)glob("/proc/[1-9]*/stat", GLOB_NOSORT, nullptr, &files); /* NOLINT */
     for (size_t i = 0; i < files.gl_pathc && fd < 0; i++) {
         FILE *file = fopen(files.gl_pathv[i], "re");
         int pid;
         int parent;
 
-        if (file == NULL) {
+        if (file == nullptr) {
             continue;
         }
         /* The kernel has written the numbers. NOLINTNEXTLINE */
@@ -148,7 +148,7 @@ static int unmount(int argc, char **argv)
     const char **words = calloc((size_t)argc + 2, sizeof *words);
     int status;
 
-    if (words == NULL) {
+    if (words == nullptr) {
         return EXIT_SYSTEM;
     }
     words[0] = "umount";

@@ -40,7 +40,7 @@ int access_log_init(struct access_log *log,
     int fd;
 
     *log = (struct access_log){ .path = path, .fd = -1 };
-    if (path == NULL) {
+    if (path == nullptr) {
         return 0;
     }
     fd = open_file(path, msg);
@@ -80,7 +80,7 @@ void access_log_reopen(struct access_log *log)
 /* Add a pair, unless `value` is NULL. */
 static void add_pair(struct text *line, const char *key, const char *value)
 {
-    if (value != NULL) {
+    if (value != nullptr) {
         text_printf(line, " %s=%s", key, url_encode_path(line->arena, value));
     }
 }
@@ -89,16 +89,17 @@ static const char *operation_name(const struct s3_request *request)
 {
     const char *name = request->operation == S3_OP_UNKNOWN
                            ? unimplemented_name(request)
-                           : NULL;
+                           : nullptr;
 
-    return name != NULL ? name : s3_operation_name(request->operation);
+    return name != nullptr ? name : s3_operation_name(request->operation);
 }
 
 /* Add the key if it is temporary, expires or has a policy. */
 static void add_credential(struct text *line, const struct user *user)
 {
-    if (user != NULL && (user->session_name != NULL || user->expires_s != 0 ||
-                         user->policies[USER_KEY_POLICY] != NULL)) {
+    if (user != nullptr &&
+        (user->session_name != nullptr || user->expires_s != 0 ||
+         user->policies[USER_KEY_POLICY] != nullptr)) {
         add_pair(line, "access_key", user->key_id);
         add_pair(line, "session", user->session_name);
     }
@@ -109,10 +110,11 @@ static void add_credential(struct text *line, const struct user *user)
 static const char *find_rule(const struct s3_request *request,
                              enum s3_error error)
 {
-    if (request->refusal.rule != NULL) {
+    if (request->refusal.rule != nullptr) {
         return request->refusal.rule;
     }
-    return error == S3_ACCESS_DENIED ? s3_error_message(request, error) : NULL;
+    return error == S3_ACCESS_DENIED ? s3_error_message(request, error)
+                                     : nullptr;
 }
 
 /* Without an access log, the gateway's own log has the refusals. Those of
@@ -125,14 +127,14 @@ static void log_refusal(struct access_log *log,
     struct text line = { .arena = request->arena };
     uint64_t n_dropped;
 
-    if (!log_limit_allow(&log->refusals[user != NULL],
-                         user != NULL ? REFUSAL_LOG_PERIOD_MS
-                                      : ANONYMOUS_LOG_PERIOD_MS,
+    if (!log_limit_allow(&log->refusals[user != nullptr],
+                         user != nullptr ? REFUSAL_LOG_PERIOD_MS
+                                         : ANONYMOUS_LOG_PERIOD_MS,
                          &n_dropped)) {
         return;
     }
     add_pair(&line, "request", request->id);
-    add_pair(&line, "user", user != NULL ? user->name : "-");
+    add_pair(&line, "user", user != nullptr ? user->name : "-");
     add_credential(&line, user);
     add_pair(&line, "operation", operation_name(request));
     add_pair(&line, "action", request->refusal.action);
@@ -155,7 +157,7 @@ void access_log_write(struct access_log *log,
     int rc;
 
     if (log->fd < 0) {
-        if (rule != NULL) {
+        if (rule != nullptr) {
             log_refusal(log, request, rule);
         }
         return;
@@ -164,14 +166,15 @@ void access_log_write(struct access_log *log,
              date_format_iso_ms(request->arena, request->time_ns / 1000000));
     add_pair(&line, "request", request->id);
     text_printf(&line, " client=%s", request->client_address);
-    add_pair(&line, "user", request->user != NULL ? request->user->name : "-");
+    add_pair(&line, "user",
+             request->user != nullptr ? request->user->name : "-");
     add_pair(&line, "method", http->method);
     add_pair(&line, "operation", operation_name(request));
     add_pair(&line, "bucket", request->bucket_name);
     add_pair(&line, "key", request->key);
     text_printf(&line, " status=%u", http->status);
     add_pair(&line, "error",
-             error != S3_OK ? s3_error_info(error)->code : NULL);
+             error != S3_OK ? s3_error_info(error)->code : nullptr);
     text_printf(&line, " received=%" PRIu64 " sent=%" PRIu64 " ms=%.3f",
                 http->n_received, http->n_sent, (double)duration_ns / 1e6);
     add_credential(&line, request->user);

@@ -22,10 +22,10 @@
 /* Nodes hide the users and their secret from an ordinary client. */
 static int check_identity(const char *path, struct errmsg *msg)
 {
-    struct identity *identity = NULL;
-    int rc = path != NULL ? identity_load(path, &identity, msg) : 0;
+    struct identity *identity = nullptr;
+    int rc = path != nullptr ? identity_load(path, &identity, msg) : 0;
 
-    if (identity != NULL && identity_role(identity)->kind != ROLE_ADMIN) {
+    if (identity != nullptr && identity_role(identity)->kind != ROLE_ADMIN) {
         errmsg_set(msg,
                    "%s is not an administrator's identity, which the gateway "
                    "needs to verify access keys",
@@ -63,10 +63,10 @@ int backend_new(const struct gateway_options *options,
     int rc = -ENOMEM;
 
     msg->text[0] = '\0';
-    if (backend != NULL) {
+    if (backend != nullptr) {
         backend->load = calloc(1, sizeof *backend->load);
-        rc = backend->load != NULL ? check_identity(options->identity, msg)
-                                   : -ENOMEM;
+        rc = backend->load != nullptr ? check_identity(options->identity, msg)
+                                      : -ENOMEM;
     }
     if (rc == 0) {
         config.description = *description;
@@ -115,7 +115,7 @@ fail:
 
 void backend_free(struct backend *backend)
 {
-    if (backend != NULL) {
+    if (backend != nullptr) {
         notifier_stop(backend->notifier);
         default_lock_stop(backend->default_lock);
         lifecycle_stop(backend->lifecycle);

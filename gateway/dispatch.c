@@ -107,7 +107,7 @@ static enum s3_error load_bucket(struct s3_request *request)
 {
     enum s3_error error = S3_OK;
 
-    if (request->bucket_name != NULL &&
+    if (request->bucket_name != nullptr &&
         request->operation != S3_OP_CREATE_BUCKET) {
         error = bucket_load(request, request->bucket_name, &request->bucket);
     }
@@ -117,7 +117,7 @@ static enum s3_error load_bucket(struct s3_request *request)
     /* The default origins may create the bucket, or learn that it is missing.
      */
     if (error == S3_NO_SUCH_BUCKET && request->operation == S3_OP_PREFLIGHT &&
-        request->default_cors != NULL) {
+        request->default_cors != nullptr) {
         return S3_OK;
     }
     return error;
@@ -127,12 +127,12 @@ static enum s3_error load_bucket(struct s3_request *request)
  * to add them must not change the refusal, so this works on a copy. */
 static void add_cors_headers_to_refusal(const struct s3_request *request)
 {
-    if (http_header(request->http, "origin") != NULL) {
+    if (http_header(request->http, "origin") != nullptr) {
         struct s3_request *copy =
             ARENA_NEW(request->arena, struct s3_request, 1);
 
         *copy = *request;
-        copy->error_details = NULL;
+        copy->error_details = nullptr;
         (void)load_bucket(copy);
     }
 }
@@ -141,7 +141,7 @@ static void add_cors_headers_to_refusal(const struct s3_request *request)
 static enum s3_error claim_connection(struct s3_request *request,
                                       struct quota *connections)
 {
-    bool is_signed = request->user != NULL;
+    bool is_signed = request->user != nullptr;
 
     if (!is_signed && !quota_claim(connections, request, 1)) {
         return s3_fail(request, S3_SLOW_DOWN,

@@ -62,8 +62,8 @@ static void block_signals(void)
     const struct sigaction ignore = { .sa_handler = SIG_IGN };
     const sigset_t set = handled_signals();
 
-    (void)pthread_sigmask(SIG_BLOCK, &set, NULL);
-    (void)sigaction(SIGPIPE, &ignore, NULL);
+    (void)pthread_sigmask(SIG_BLOCK, &set, nullptr);
+    (void)sigaction(SIGPIPE, &ignore, nullptr);
 }
 
 /* Sleep for up to `ms`. Returns false if a signal requests a stop. */
@@ -71,7 +71,7 @@ static bool sleep_unless_stopped(struct service *service, int64_t ms)
 {
     const struct timespec period = { ms / 1000, ms % 1000 * 1000000 };
     const sigset_t set = handled_signals();
-    int signo = sigtimedwait(&set, NULL, &period);
+    int signo = sigtimedwait(&set, nullptr, &period);
 
     if (signo == SIGHUP) {
         service_reopen_log(service);
@@ -155,15 +155,15 @@ static void drain(struct service *service, int64_t timeout_ms)
 
 static int serve(const struct gateway_options *options, struct errmsg *msg)
 {
-    struct service *service = NULL;
-    struct backend *backend = NULL;
+    struct service *service = nullptr;
+    struct backend *backend = nullptr;
     int rc = service_new(options, &service, msg);
 
     obeys_signals = true;
     if (rc == 0) {
         rc = wait_for_cluster(options, service, &backend, msg);
     }
-    if (backend != NULL) {
+    if (backend != nullptr) {
         service_attach(service, backend);
         log_info("ready buckets=%s", options->buckets);
         monitor_until_stopped(service, backend);

@@ -40,13 +40,13 @@ static const struct {
 enum minio_check minio_find_check(const struct s3_request *request)
 {
     static const char *const ready[] = { "ready", "cluster", "cluster/read",
-                                         NULL };
+                                         nullptr };
     const char *name = request->http->path;
 
     if (!text_starts_with(name, HEALTH_PATH) ||
-        s3_header(request, "authorization") != NULL ||
-        s3_param(request, "X-Amz-Signature") != NULL ||
-        s3_param(request, "Signature") != NULL) {
+        s3_header(request, "authorization") != nullptr ||
+        s3_param(request, "X-Amz-Signature") != nullptr ||
+        s3_param(request, "Signature") != nullptr) {
         return MINIO_CHECK_NONE;
     }
     name += strlen(HEALTH_PATH);
@@ -66,7 +66,7 @@ bool minio_is_admin_call(const struct s3_request *request, enum s3_error error)
     }
     agent = http_header(request->http, "user-agent");
     return error == S3_NO_SUCH_BUCKET || error == S3_NOT_IMPLEMENTED ||
-           (agent != NULL && strstr(agent, "madmin") != NULL);
+           (agent != nullptr && strstr(agent, "madmin") != nullptr);
 }
 
 void minio_refuse_admin_call(struct s3_request *request)
@@ -75,7 +75,7 @@ void minio_refuse_admin_call(struct s3_request *request)
     const char *body;
     size_t i = 0;
 
-    while (strstr(name, commands[i].word) == NULL) {
+    while (strstr(name, commands[i].word) == nullptr) {
         i++;
     }
     body = arena_printf(request->arena,

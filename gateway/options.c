@@ -31,16 +31,16 @@ static int set_cluster(const struct setting_input *input)
 {
     struct gateway_options *options = input->target;
     const char *text = input->text;
-    char *subdir = NULL;
+    char *subdir = nullptr;
     char *source;
     int rc;
 
     if (asprintf(&source, "%s%s", text,
-                 strstr(text, ":/") != NULL ? "" : ":/") < 0) {
+                 strstr(text, ":/") != nullptr ? "" : ":/") < 0) {
         return -ENOMEM;
     }
     mount_source_free_seeds(options->seeds, options->n_seeds);
-    options->seeds = NULL;
+    options->seeds = nullptr;
     options->n_seeds = 0;
     rc = mount_source_parse(source, &options->seeds, &options->n_seeds, &subdir,
                             input->msg);
@@ -59,7 +59,7 @@ static int set_identity(const struct setting_input *input)
     char *dir = get_current_dir_name();
     int rc = setting_set_file(input);
 
-    if (rc == 0 && dir != NULL && input->text[0] != '/') {
+    if (rc == 0 && dir != nullptr && input->text[0] != '/') {
         rc = setting_set_below(input, dir);
     }
     free(dir);
@@ -76,7 +76,7 @@ static int set_buckets(const struct setting_input *input)
 static int set_listen(const struct setting_input *input)
 {
     int rc = config_parse_listen(input->text, DEFAULT_PORT,
-                                 setting_reset_text(input), NULL);
+                                 setting_reset_text(input), nullptr);
 
     return rc == -EINVAL
                ? setting_refuse(input, "ADDRESS:PORT, such as 127.0.0.1:9000")
@@ -123,7 +123,7 @@ static int set_list(const struct setting_input *input,
     struct setting_input item = *input;
     size_t n = 0;
 
-    while ((item.text = strtok_r(rest, ", \t\r\n", &rest)) != NULL) {
+    while ((item.text = strtok_r(rest, ", \t\r\n", &rest)) != nullptr) {
         if (!is_valid(item.text)) {
             return setting_refuse(&item, what);
         }
@@ -134,13 +134,13 @@ static int set_list(const struct setting_input *input,
         }
         items[n++] = item.text;
     }
-    *ret_items = n > 0 ? items : NULL;
+    *ret_items = n > 0 ? items : nullptr;
     return 0;
 }
 
 static bool is_bucket(const char *text)
 {
-    return bucket_name_defect(text) == NULL;
+    return bucket_name_defect(text) == nullptr;
 }
 
 static int set_create_buckets(const struct setting_input *input)
@@ -182,33 +182,33 @@ static int set_proxies(const struct setting_input *input)
 /* clang-format off */
 #define SETTING_TARGET struct gateway_options
 static const struct setting rows[] = {
-    SETTING_OTHER("cluster", set_cluster, "NODES", NULL,
+    SETTING_OTHER("cluster", set_cluster, "NODES", nullptr,
         "nodes of the cluster (default port 7700)"),
-    SETTING_TEXT("identity", identity, set_identity, "FILE", NULL,
+    SETTING_TEXT("identity", identity, set_identity, "FILE", nullptr,
         "an administrator's key and certificate; without one, loopback "
         "addresses only"),
     SETTING_TEXT("buckets", buckets, set_buckets, "PATH", "/buckets",
         "the directory of the buckets in the filesystem"),
     SETTING_TEXT("listen", listen, set_listen, "ADDRESS:PORT", "127.0.0.1:9000",
         "where to serve S3; port 0 picks a free one"),
-    SETTING_TEXT("domain", domain, set_name, "NAME", NULL,
+    SETTING_TEXT("domain", domain, set_name, "NAME", nullptr,
         "also address buckets as BUCKET.NAME"),
-    SETTING_TEXT("region", region, set_name, "NAME", NULL,
+    SETTING_TEXT("region", region, set_name, "NAME", nullptr,
         "require this region in signatures; by default accept any, and report "
         "us-east-1"),
-    SETTING_TEXT("admin", admin, set_admin, "USER", NULL,
+    SETTING_TEXT("admin", admin, set_admin, "USER", nullptr,
         "give this S3 user the owner's rights to all buckets and objects"),
-    SETTING_OTHER("create_buckets", set_create_buckets, "NAMES", NULL,
+    SETTING_OTHER("create_buckets", set_create_buckets, "NAMES", nullptr,
         "at the start, create these buckets for that user unless they exist"),
-    SETTING_OTHER("default_origins", set_origins, "ORIGINS", NULL,
+    SETTING_OTHER("default_origins", set_origins, "ORIGINS", nullptr,
         "let web pages of these origins use the buckets that have no CORS "
         "rules"),
-    SETTING_OTHER("trusted_proxies", set_proxies, "NETWORKS", NULL,
+    SETTING_OTHER("trusted_proxies", set_proxies, "NETWORKS", nullptr,
         "accept X-Forwarded-For and X-Forwarded-Proto from these addresses"),
     SETTING_TEXT("tls_certificate", tls_certificate, setting_set_file,
-        "FILE", NULL,
+        "FILE", nullptr,
         "serve HTTPS with this PEM certificate chain"),
-    SETTING_TEXT("tls_key", tls_key, setting_set_file, "FILE", NULL,
+    SETTING_TEXT("tls_key", tls_key, setting_set_file, "FILE", nullptr,
         "the private key of that certificate"),
     SETTING_TEXT("metrics", metrics, setting_set_metrics, "ADDRESS:PORT", "no",
         "serve Prometheus metrics"),
@@ -218,7 +218,7 @@ static const struct setting rows[] = {
         MEMORY_MIN, MEMORY_MAX, "512M",
         "bound on memory"),
     SETTING_NUMBER("max_connections", max_connections, setting_count,
-        1, UINT32_MAX, NULL,
+        1, UINT32_MAX, nullptr,
         "limit on connections; by default as many as the memory allows, 512 "
         "with 512M"),
     SETTING_NUMBER("timeout", timeout_ms, setting_time,
@@ -271,8 +271,8 @@ static int parse_arguments(struct gateway_options *options,
                            struct errmsg *msg)
 {
     struct option long_options[N_KEYS + 3] = {
-        [N_KEYS] = { "config", required_argument, NULL, OPTION_CONFIG },
-        { "version", no_argument, NULL, 'V' },
+        [N_KEYS] = { "config", required_argument, nullptr, OPTION_CONFIG },
+        { "version", no_argument, nullptr, 'V' },
     };
     struct config_text names[N_KEYS];
     struct command_line line;
@@ -281,7 +281,7 @@ static int parse_arguments(struct gateway_options *options,
     for (size_t i = 0; i < N_KEYS; i++) {
         names[i] = setting_option_name(&rows[i]);
         long_options[i] = (struct option){ names[i].text, required_argument,
-                                           NULL, OPTION_FIRST_KEY + (int)i };
+                                           nullptr, OPTION_FIRST_KEY + (int)i };
     }
     command_line_init(&line, argc, argv, "V", long_options);
     while ((key = command_line_next(&line, msg)) > 0) {
@@ -307,9 +307,9 @@ static int apply_arguments(struct gateway_options *options,
     for (size_t i = 0; i < N_KEYS; i++) {
         struct errmsg reason = { "out of memory" };
         const char *text = arguments->values[i];
-        int rc = text != NULL ? setting_set(&rows[i], settings.style, options,
-                                            text, &reason)
-                              : 0;
+        int rc = text != nullptr ? setting_set(&rows[i], settings.style,
+                                               options, text, &reason)
+                                 : 0;
 
         if (rc != 0) {
             errmsg_set(msg, "--%s: %s", setting_option_name(&rows[i]).text,
@@ -330,10 +330,11 @@ static int complete(struct gateway_options *options, struct errmsg *msg)
     }
     if (options->n_seeds == 0) {
         errmsg_set(msg, "no cluster is specified: use --cluster; see --help");
-    } else if ((options->tls_certificate == NULL) !=
-               (options->tls_key == NULL)) {
+    } else if ((options->tls_certificate == nullptr) !=
+               (options->tls_key == nullptr)) {
         errmsg_set(msg, "HTTPS needs both --tls-certificate and --tls-key");
-    } else if (options->create_buckets != NULL && options->admin == NULL) {
+    } else if (options->create_buckets != nullptr &&
+               options->admin == nullptr) {
         errmsg_set(msg, "--create-buckets needs their owner in --admin");
     } else if (options->max_connections > connections_max) {
         errmsg_set(msg,
@@ -370,7 +371,7 @@ int gateway_options_parse(struct gateway_options *options,
         errmsg_set(msg, "out of memory");
         return -ENOMEM;
     }
-    if (arguments.config != NULL) {
+    if (arguments.config != nullptr) {
         rc = config_read(arguments.config, &format, options, msg);
     }
     if (rc == 0) {

@@ -26,7 +26,7 @@ struct claim {
 void quota_init(struct quota *quota, uint64_t size, int64_t wait_ms)
 {
     *quota = (struct quota){ .size = size, .wait_ms = wait_ms };
-    pthread_mutex_init(&quota->lock, NULL);
+    pthread_mutex_init(&quota->lock, nullptr);
     TAILQ_INIT(&quota->granted);
     TAILQ_INIT(&quota->waiting);
 }
@@ -74,7 +74,7 @@ static void release(void *context)
     pthread_mutex_lock(&quota->lock);
     TAILQ_REMOVE(&quota->granted, claim, link);
     quota->used -= claim->size;
-    for (claim = TAILQ_FIRST(&quota->waiting); claim != NULL; claim = next) {
+    for (claim = TAILQ_FIRST(&quota->waiting); claim != nullptr; claim = next) {
         next = TAILQ_NEXT(claim, link);
         try_grant_locked(claim);
     }
@@ -91,7 +91,7 @@ static void make_room_locked(const struct claim *claim)
     TAILQ_FOREACH (other, &claim->quota->granted, link) {
         if (freed < claim->size &&
             (may_cut_others || other->user == claim->user) &&
-            other->connection != NULL &&
+            other->connection != nullptr &&
             connection_cut_if_stalled(other->connection)) {
             freed += other->size;
         }
@@ -105,7 +105,7 @@ static void wait_locked(struct claim *claim)
 
     while (!claim->is_granted) {
         if (clock_mono_ms() >= until_ms ||
-            (claim->connection != NULL &&
+            (claim->connection != nullptr &&
              connection_should_yield(claim->connection))) {
             TAILQ_REMOVE(&quota->waiting, claim, link);
             return;
@@ -123,7 +123,7 @@ bool quota_claim(struct quota *quota, struct s3_request *request, uint64_t size)
     assert(size > 0 && size <= quota->size);
     claim->quota = quota;
     claim->connection = request->http->connection;
-    claim->user = request->user != NULL ? request->user->id : ANONYMOUS;
+    claim->user = request->user != nullptr ? request->user->id : ANONYMOUS;
     claim->size = size;
     clock_cond_init(&claim->granted);
 

@@ -65,7 +65,7 @@ static const struct backend *get_backend(const struct service *service)
 
 static bool is_healthy(const struct service *service)
 {
-    return get_backend(service) != NULL &&
+    return get_backend(service) != nullptr &&
            clock_mono_ms() <
                __atomic_load_n(&service->healthy_until_ms, __ATOMIC_RELAXED);
 }
@@ -94,7 +94,7 @@ static void end_call(void *context)
     const struct backend *backend = get_backend(service);
     int64_t duration_ns = clock_mono_ns() - call->start_ns;
 
-    if (backend != NULL) {
+    if (backend != nullptr) {
         client_load_add(backend->load, call->request.http->n_sent,
                         call->request.http->n_received);
     }
@@ -131,12 +131,12 @@ static enum s3_error serve_s3(struct service *service,
     const struct backend *backend = get_backend(service);
     const struct gateway_options *options = service->options;
 
-    if (backend == NULL) {
+    if (backend == nullptr) {
         return s3_fail(request, S3_SERVICE_UNAVAILABLE,
                        "The gateway is waiting for the cluster.");
     }
     request->region =
-        options->region != NULL ? options->region : DEFAULT_REGION;
+        options->region != nullptr ? options->region : DEFAULT_REGION;
     request->admin = options->admin;
     request->users = backend->users;
     request->store = backend->store;
@@ -214,7 +214,7 @@ static void write_metrics(void *context, FILE *page)
                  "Open connections of S3 clients",
                  http_server_count_connections(service->server));
     request_metrics_write(&service->metrics, page);
-    if (backend != NULL) {
+    if (backend != nullptr) {
         notifier_write_metrics(backend->notifier, page);
         fs_write_metrics(backend->client, page);
     }
@@ -231,7 +231,7 @@ static int read_pem(struct arena *arena,
     struct text_file file;
     int rc;
 
-    if (path == NULL) {
+    if (path == nullptr) {
         return 0;
     }
     rc = text_file_read(path, &file);
@@ -261,7 +261,7 @@ static int start_server(struct service *service, struct errmsg *msg)
     if (rc == 0) {
         rc = read_pem(&service->arena, options->tls_key, &config.tls_key, msg);
     }
-    if (rc == 0 && config.tls_certificate != NULL) {
+    if (rc == 0 && config.tls_certificate != nullptr) {
         service->https_ends_s = identity_pem_expires_s(config.tls_certificate);
     }
     return rc != 0 ? rc : http_server_new(&config, &service->server, msg);
@@ -276,7 +276,7 @@ static int start_metrics(struct service *service, struct errmsg *msg)
     };
     int rc;
 
-    if (config.address == NULL) {
+    if (config.address == nullptr) {
         return 0;
     }
     rc = metrics_http_start(&config, &service->metrics_server, msg);
@@ -295,11 +295,11 @@ int service_new(const struct gateway_options *options,
     int rc;
 
     errmsg_set(msg, "%s", err_text(ENOMEM));
-    if (service == NULL) {
+    if (service == nullptr) {
         return -ENOMEM;
     }
     service->options = options;
-    if (options->default_origins != NULL) {
+    if (options->default_origins != nullptr) {
         service->default_cors =
             cors_allow_origins(&service->arena, options->default_origins);
     }
@@ -340,7 +340,7 @@ int service_new(const struct gateway_options *options,
 
 void service_free(struct service *service)
 {
-    if (service != NULL) {
+    if (service != nullptr) {
         metrics_http_stop(service->metrics_server);
         http_server_free(service->server);
         request_metrics_close(&service->metrics);

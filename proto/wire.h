@@ -49,11 +49,11 @@ static inline int wire_copy(ProtobufCBinaryData *field,
                             const void *data,
                             size_t size)
 {
-    if (data == NULL || size == 0) {
+    if (data == nullptr || size == 0) {
         return 0;
     }
     field->data = malloc(size);
-    if (field->data == NULL) {
+    if (field->data == nullptr) {
         return -ENOMEM;
     }
     memcpy(field->data, data, size);
@@ -66,7 +66,7 @@ static inline void *wire_new(const ProtobufCMessageDescriptor *type)
 {
     void *message = malloc(type->sizeof_message);
 
-    if (message != NULL) {
+    if (message != nullptr) {
         protobuf_c_message_init(type, message);
     }
     return message;
@@ -77,13 +77,13 @@ static inline void *wire_new(const ProtobufCMessageDescriptor *type)
 static inline void *wire_clone(const ProtobufCMessage *message)
 {
     uint8_t *bytes = malloc(protobuf_c_message_get_packed_size(message) + 1);
-    void *copy = NULL;
+    void *copy = nullptr;
 
-    if (bytes != NULL) {
+    if (bytes != nullptr) {
         size_t size = protobuf_c_message_pack(message, bytes);
 
-        copy =
-            protobuf_c_message_unpack(message->descriptor, NULL, size, bytes);
+        copy = protobuf_c_message_unpack(message->descriptor, nullptr, size,
+                                         bytes);
     }
     free(bytes);
     return copy;
@@ -103,10 +103,10 @@ static inline void *wire_add(void *field,
                              const ProtobufCMessageDescriptor *type)
 {
     void *message =
-        array_grow(field, *n, sizeof message) == 0 ? wire_new(type) : NULL;
+        array_grow(field, *n, sizeof message) == 0 ? wire_new(type) : nullptr;
     void **messages;
 
-    if (message != NULL) {
+    if (message != nullptr) {
         memcpy(&messages, field, sizeof messages);
         messages[(*n)++] = message;
     }

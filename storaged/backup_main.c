@@ -41,7 +41,7 @@ static void print_time(int64_t time_ns, char ret_text[32])
     time_t seconds = (time_t)(time_ns / 1000000000);
     struct tm parts;
 
-    if (localtime_r(&seconds, &parts) == NULL ||
+    if (localtime_r(&seconds, &parts) == nullptr ||
         strftime(ret_text, 32, "%Y-%m-%d %H:%M:%S", &parts) == 0) {
         ret_text[0] = '\0';
     }
@@ -86,8 +86,8 @@ static int take_backup(struct rpc_client *rpc,
 int backup_main(int argc, char *const *argv)
 {
     struct cluster_query query = { 0 };
-    struct rpc_client *rpc = NULL;
-    struct cluster_map *map = NULL;
+    struct rpc_client *rpc = nullptr;
+    struct cluster_map *map = nullptr;
     struct errmsg msg = { "" };
     const char *keep = KEEP_DEFAULT;
     uint32_t keep_s = 0;
@@ -106,7 +106,7 @@ int backup_main(int argc, char *const *argv)
     log_set_level(LOG_WARN);
     query.seeds = (const char *const *)argv + first_seed;
     query.n_seeds = (size_t)(argc - first_seed);
-    rc = cluster_client_new(*argv[2] != '\0' ? argv[2] : NULL, &rpc, &msg);
+    rc = cluster_client_new(*argv[2] != '\0' ? argv[2] : nullptr, &rpc, &msg);
     if (rc == 0) {
         query.deadline_ms = clock_mono_ms() + MAP_TIMEOUT_MS;
         rc = cluster_client_get_map(rpc, &query, &map, &msg);
@@ -166,8 +166,8 @@ static int parse(int argc,
                  struct errmsg *msg)
 {
     static const struct option options[] = {
-        { "config", required_argument, NULL, 'c' },
-        { "keep", required_argument, NULL, 'k' },
+        { "config", required_argument, nullptr, 'c' },
+        { "keep", required_argument, nullptr, 'k' },
         { 0 },
     };
     const char *keep = KEEP_DEFAULT;
@@ -180,7 +180,7 @@ static int parse(int argc,
             *ret_config = line.value;
         } else if (key == 'k') {
             keep = line.value;
-        } else if (restore->backup == NULL) {
+        } else if (restore->backup == nullptr) {
             restore->backup = line.value;
         } else {
             errmsg_set(msg, "unknown argument '%s': see --help", line.value);
@@ -190,7 +190,7 @@ static int parse(int argc,
     if (key < 0) {
         return key;
     }
-    if (*ret_config == NULL || restore->backup == NULL) {
+    if (*ret_config == nullptr || restore->backup == nullptr) {
         errmsg_set(msg, "--config FILE and a backup are required: see --help");
         return -EINVAL;
     }
@@ -204,7 +204,7 @@ static int parse(int argc,
 static int run(const char *config, struct restore *restore)
 {
     struct daemon_options options;
-    struct cluster_map *map = NULL;
+    struct cluster_map *map = nullptr;
     struct errmsg msg = { "" };
     struct errmsg map_source = { "" };
     int64_t taken_ns = 0;
@@ -217,7 +217,7 @@ static int run(const char *config, struct restore *restore)
     if (rc == 0) {
         restore->map_source = &map_source;
         rc = offline_restore(&options, map, restore, &taken_ns, &msg);
-        restore->map_source = NULL;
+        restore->map_source = nullptr;
     }
     cluster_map_unref(map);
     daemon_options_clear(&options);
@@ -236,9 +236,9 @@ static int run(const char *config, struct restore *restore)
 
 int restore_main(int argc, char *const *argv)
 {
-    struct restore restore = { .backup = NULL };
+    struct restore restore = { .backup = nullptr };
     struct errmsg msg = { "" };
-    const char *config = NULL;
+    const char *config = nullptr;
 
     if (command_line_has_help(argc, argv)) {
         (void)fputs(restore_usage, stdout);

@@ -20,7 +20,8 @@ void cluster_metrics_update(struct cluster_metrics *metrics,
                             const struct cluster_status *status)
 {
     struct arena arena = { 0 };
-    const struct durability_list list = durability_list(status, NULL, &arena);
+    const struct durability_list list =
+        durability_list(status, nullptr, &arena);
     struct findings findings = { .status = status,
                                  .observer = { .classes = &metrics->classes,
                                                .durability = &list,
@@ -49,8 +50,8 @@ void cluster_metrics_update(struct cluster_metrics *metrics,
         metrics->is_known[i] =
             (traits & TRAIT_LOCAL) == 0 &&
             (metrics->holds[i] ||
-             (status->shards[0].leader != NULL &&
-              ((traits & TRAIT_LISTED) == 0 || status->quotas != NULL)));
+             (status->shards[0].leader != nullptr &&
+              ((traits & TRAIT_LISTED) == 0 || status->quotas != nullptr)));
     }
 }
 
@@ -65,10 +66,10 @@ static Gabion__ListQuotasReply *fetch_lists(struct cluster_metrics *metrics,
                                   .timeout_ms = QUERY_MS,
                                   .leaders = {
                                       status->shards[0].leader->node } };
-    Gabion__ListQuotasReply *quotas = NULL;
+    Gabion__ListQuotasReply *quotas = nullptr;
 
     if (usage_client_list_quotas(&usage, false, &quotas) != 0) {
-        return NULL;
+        return nullptr;
     }
     status->quotas = quotas;
     if (metrics->holds[CONDITION_MIRROR_HOLD] ||
@@ -91,12 +92,12 @@ static void refresh(struct cluster_metrics *metrics,
     if (status_query(rpc, map, clock_mono_ms() + QUERY_MS, &status) == 0) {
         const struct replica_status *leader = status.shards[0].leader;
         Gabion__ListQuotasReply *quotas =
-            leader != NULL && leader->node == node
+            leader != nullptr && leader->node == node
                 ? fetch_lists(metrics, rpc, &status)
-                : NULL;
+                : nullptr;
 
         cluster_metrics_update(metrics, &status);
-        gabion__list_quotas_reply__free_unpacked(quotas, NULL);
+        gabion__list_quotas_reply__free_unpacked(quotas, nullptr);
         status_clear(&status);
     } else {
         *metrics = (struct cluster_metrics){ .health = HEALTH_UNKNOWN,

@@ -74,7 +74,7 @@ static void refuse(struct rpc_request *rpc, int error, char *detail)
     gabion__get_map_reply__init(&reply);
     reply.error = error;
     reply.detail = detail;
-    rpc_reply(rpc, &reply.base, NULL, 0, 0);
+    rpc_reply(rpc, &reply.base, nullptr, 0, 0);
 }
 
 /* The id of the calling client, or 0 for a caller that may see the whole map.
@@ -106,22 +106,22 @@ static void hide_clients(struct rpc_request *rpc,
     }
     is_mirror = access_can_mirror(cluster_map_client(map, caller.role.id));
     if (!is_mirror) {
-        cluster_aliases_remove(message, NULL);
+        cluster_aliases_remove(message, nullptr);
         message->n_forgotten = 0;
-        gabion__removed_copies__free_unpacked(message->removed_copies, NULL);
-        message->removed_copies = NULL;
+        gabion__removed_copies__free_unpacked(message->removed_copies, nullptr);
+        message->removed_copies = nullptr;
     }
     for (size_t i = 0; i < message->n_client; i++) {
         if (is_mirror || message->client[i]->id == caller.role.id) {
             message->client[n++] = message->client[i];
         } else {
-            gabion__client__free_unpacked(message->client[i], NULL);
+            gabion__client__free_unpacked(message->client[i], nullptr);
         }
     }
     message->n_client = n;
     while (!is_mirror && message->n_admin > 0) {
         gabion__admin_identity__free_unpacked(
-            message->admin[--message->n_admin], NULL);
+            message->admin[--message->n_admin], nullptr);
     }
 }
 
@@ -143,7 +143,7 @@ static Gabion__ClusterMap *encode_for(struct rpc_request *rpc,
 {
     Gabion__ClusterMap *message = cluster_map_encode(map);
 
-    if (message != NULL) {
+    if (message != nullptr) {
         hide_clients(rpc, map, message);
         if (message->n_client < map->n_clients) {
             list_nested_mirrored(map, message);
@@ -156,25 +156,25 @@ static struct base *find_base_locked(struct cluster_service *service,
                                      uint64_t version)
 {
     for (size_t i = 0; i < N_BASES; i++) {
-        if (service->bases[i].map != NULL &&
+        if (service->bases[i].map != nullptr &&
             service->bases[i].map->version == version) {
             return &service->bases[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static void clear_base(struct base *base)
 {
     cluster_map_unref(base->map);
     free(base->delta.data);
-    *base = (struct base){ .map = NULL };
+    *base = (struct base){ .map = nullptr };
 }
 
 static void note_base(struct cluster_service *service, struct cluster_map *map)
 {
     LOCK_GUARD(&service->lock);
-    if (find_base_locked(service, map->version) == NULL) {
+    if (find_base_locked(service, map->version) == nullptr) {
         struct base *base = &service->bases[service->n_noted++ % N_BASES];
 
         clear_base(base);
@@ -190,16 +190,16 @@ static int make_delta(struct base *base,
     Gabion__ClusterMap *old = encode_for(rpc, base->map);
     Gabion__ClusterMap *new = encode_for(rpc, map);
     ProtobufCBinaryData delta;
-    int rc =
-        old != NULL && new != NULL ? map_delta_make(old, new, &delta) : -ENOMEM;
+    int rc = old != nullptr && new != nullptr ? map_delta_make(old, new, &delta)
+                                              : -ENOMEM;
 
     if (rc == 0) {
         free(base->delta.data);
         *base =
             (struct base){ base->map, delta, map->version, find_client(rpc) };
     }
-    gabion__cluster_map__free_unpacked(new, NULL);
-    gabion__cluster_map__free_unpacked(old, NULL);
+    gabion__cluster_map__free_unpacked(new, nullptr);
+    gabion__cluster_map__free_unpacked(old, nullptr);
     return rc;
 }
 
@@ -214,7 +214,7 @@ static bool reply_with_delta(struct cluster_service *service,
 
     LOCK_GUARD(&service->lock);
     base = find_base_locked(service, known);
-    if (base == NULL ||
+    if (base == nullptr ||
         ((base->version != map->version || base->client != find_client(rpc)) &&
          make_delta(base, rpc, map) != 0)) {
         return false;
@@ -222,7 +222,7 @@ static bool reply_with_delta(struct cluster_service *service,
     gabion__get_map_reply__init(&reply);
     reply.version = map->version;
     reply.delta = base->delta;
-    rpc_reply(rpc, &reply.base, NULL, 0, 0);
+    rpc_reply(rpc, &reply.base, nullptr, 0, 0);
     return true;
 }
 
@@ -234,7 +234,7 @@ static void reply_with_map(struct cluster_service *service,
     const Gabion__GetMapRequest *request =
         (const Gabion__GetMapRequest *)rpc_request_message(rpc);
     bool needs_map = request->known < map->version && !request->version_only;
-    Gabion__ClusterMap *message = NULL;
+    Gabion__ClusterMap *message = nullptr;
     struct errmsg msg = { "" };
     Gabion__GetMapReply reply;
 
@@ -255,15 +255,15 @@ static void reply_with_map(struct cluster_service *service,
     gabion__get_map_reply__init(&reply);
     if (needs_map) {
         message = encode_for(rpc, map);
-        if (message == NULL) {
+        if (message == nullptr) {
             rpc_reject(rpc, -ENOMEM, "out of memory");
             return;
         }
     }
     reply.version = map->version;
     reply.map = message;
-    rpc_reply(rpc, &reply.base, NULL, 0, 0);
-    gabion__cluster_map__free_unpacked(message, NULL);
+    rpc_reply(rpc, &reply.base, nullptr, 0, 0);
+    gabion__cluster_map__free_unpacked(message, nullptr);
 }
 
 /* map_wait.done. A node that is behind its caller notes each version on the
@@ -294,7 +294,7 @@ static void start_poll(struct cluster_service *service,
     struct long_poll *long_poll = malloc(sizeof *long_poll);
     uint64_t known = request->known;
 
-    if (long_poll == NULL) {
+    if (long_poll == nullptr) {
         rpc_reject(rpc, -ENOMEM, "out of memory");
         return;
     }
@@ -382,7 +382,7 @@ static void handle_get_key(struct rpc_request *rpc, void *context)
     }
     reply.error = -rc;
     reply.detail = msg.text;
-    rpc_reply(rpc, &reply.base, NULL, 0, 0);
+    rpc_reply(rpc, &reply.base, nullptr, 0, 0);
     cipher_key_wipe(&key);
 }
 
@@ -393,20 +393,20 @@ int cluster_service_new(uint64_t cluster,
 {
     struct cluster_service *service = calloc(1, sizeof *service);
 
-    if (service == NULL) {
+    if (service == nullptr) {
         return -ENOMEM;
     }
     service->cluster = cluster;
     service->maps = maps;
     service->keys = keys;
-    (void)pthread_mutex_init(&service->lock, NULL);
+    (void)pthread_mutex_init(&service->lock, nullptr);
     *ret_service = service;
     return 0;
 }
 
 void cluster_service_free(struct cluster_service *service)
 {
-    if (service == NULL) {
+    if (service == nullptr) {
         return;
     }
     for (size_t i = 0; i < N_BASES; i++) {

@@ -19,7 +19,7 @@ static int check_command(const struct daemon_command *command,
                          unsigned n_remedies,
                          struct errmsg *msg)
 {
-    if (command->config == NULL) {
+    if (command->config == nullptr) {
         errmsg_set(msg, "--config FILE is required: see --help");
         return -EINVAL;
     }
@@ -27,11 +27,11 @@ static int check_command(const struct daemon_command *command,
         errmsg_set(msg, "--config needs the path of a file");
         return -EINVAL;
     }
-    if (command->shards != NULL && command->action != DAEMON_RECOVER) {
+    if (command->shards != nullptr && command->action != DAEMON_RECOVER) {
         errmsg_set(msg, "--shards requires --recover: see --help");
         return -EINVAL;
     }
-    if (n_remedies > 0 && (n_remedies > 1 || command->shards != NULL ||
+    if (n_remedies > 0 && (n_remedies > 1 || command->shards != nullptr ||
                            command->action != DAEMON_RECOVER)) {
         errmsg_set(
             msg, "--accept-older-log and --discard-replicas require --recover, "
@@ -47,14 +47,14 @@ int daemon_command_parse(int argc,
                          struct errmsg *msg)
 {
     static const struct option options[] = {
-        { "config", required_argument, NULL, 'c' },
-        { "recover", no_argument, NULL, 'r' },
-        { "shards", required_argument, NULL, 's' },
-        { "accept-older-log", no_argument, NULL, 'a' },
-        { "discard-replicas", no_argument, NULL, 'd' },
-        { "local-nodes", required_argument, NULL, 'l' },
-        { "help", no_argument, NULL, 'h' },
-        { "version", no_argument, NULL, 'v' },
+        { "config", required_argument, nullptr, 'c' },
+        { "recover", no_argument, nullptr, 'r' },
+        { "shards", required_argument, nullptr, 's' },
+        { "accept-older-log", no_argument, nullptr, 'a' },
+        { "discard-replicas", no_argument, nullptr, 'd' },
+        { "local-nodes", required_argument, nullptr, 'l' },
+        { "help", no_argument, nullptr, 'h' },
+        { "version", no_argument, nullptr, 'v' },
         { 0 },
     };
     struct command_line line;
@@ -235,23 +235,23 @@ static const struct setting rows[] = {
         "the node's id in cluster.conf"),
     SETTING_TEXT("data", data, set_directory, "DIR", setting_required,
         "the node's data directory, preferably on a dedicated filesystem"),
-    SETTING_TEXT("metadata", metadata, set_directory, "DIR", NULL,
+    SETTING_TEXT("metadata", metadata, set_directory, "DIR", nullptr,
         "a directory for the metadata, on a faster disk; by default it is in "
         "the data directory"),
     SETTING_TEXT("cluster", cluster, set_cluster, "FILE", setting_required,
         "the path of cluster.conf"),
     /* Recovery works without it, so main.c checks that it is given. */
-    SETTING_TEXT("identity", identity, set_identity, "FILE", NULL,
+    SETTING_TEXT("identity", identity, set_identity, "FILE", nullptr,
         "the node's key and certificate, or 'none' for no TLS, on loopback "
         "only (required)"),
-    SETTING_TEXT("authority", authority, setting_set_file, "FILE", NULL,
+    SETTING_TEXT("authority", authority, setting_set_file, "FILE", nullptr,
         "the key of the cluster's certificate authority, on the one node that "
         "admits machines and renews certificates"),
-    SETTING_TEXT("keys", keys, setting_set_file, "FILE", NULL,
+    SETTING_TEXT("keys", keys, setting_set_file, "FILE", nullptr,
         "the keys for encryption at rest"),
-    SETTING_TEXT("listen", listen, set_listen, "HOST:PORT", NULL,
+    SETTING_TEXT("listen", listen, set_listen, "HOST:PORT", nullptr,
         "where to listen; by default at the node's address in cluster.conf"),
-    SETTING_OTHER("reserve", set_reserve, "SIZE|N%", NULL,
+    SETTING_OTHER("reserve", set_reserve, "SIZE|N%", nullptr,
         "free space that new blocks may not use; by default 1% of the "
         "filesystem, at least 1M for each shard and at most 1G"),
     SETTING_NUMBER("memory", memory, setting_size,
@@ -261,7 +261,7 @@ static const struct setting rows[] = {
         0, SETTING_TIME_MAX, "20s",
         "the node counts as down if I/O on the data directory hangs for this "
         "long; 0 disables the limit"),
-    SETTING_TEXT("metrics", metrics, set_metrics, "HOST:PORT", NULL,
+    SETTING_TEXT("metrics", metrics, set_metrics, "HOST:PORT", nullptr,
         "where to serve Prometheus metrics, or 'no'; by default on loopback, "
         "at a port 10000 above the node's own"),
     SETTING_CHOICE("express", express, setting_bool, "yes",
@@ -278,11 +278,11 @@ static int find_mount_record(const char *config, char **ret_path)
 {
     /* The daemon reads its options before it creates a thread. */
     const char *set = getenv("GABION_MOUNT_RECORD"); /* NOLINT */
-    bool is_set = set != NULL && set[0] != '\0';
+    bool is_set = set != nullptr && set[0] != '\0';
 
     if (asprintf(ret_path, "%s%s", is_set ? set : config,
                  is_set ? "" : ".disk") < 0) {
-        *ret_path = NULL;
+        *ret_path = nullptr;
         return -ENOMEM;
     }
     return 0;
@@ -303,14 +303,14 @@ int daemon_options_read(const char *path,
     if (rc != 0) {
         return rc;
     }
-    if (ret_options->authority != NULL && ret_options->identity == NULL) {
+    if (ret_options->authority != nullptr && ret_options->identity == nullptr) {
         errmsg_set(msg, "%s: authority requires an identity", path);
         return -EINVAL;
     }
     rc = find_mount_record(path, &ret_options->mount_record);
     if (rc == 0 && asprintf(&ret_options->metadata_record, "%s-metadata",
                             ret_options->mount_record) < 0) {
-        ret_options->metadata_record = NULL;
+        ret_options->metadata_record = nullptr;
         rc = -ENOMEM;
     }
     return rc;
@@ -328,18 +328,18 @@ int daemon_metrics_address(const struct daemon_options *options,
                            int port,
                            char **ret_address)
 {
-    *ret_address = NULL;
+    *ret_address = nullptr;
     if (options->has_metrics) {
-        if (options->metrics == NULL) {
+        if (options->metrics == nullptr) {
             return 0;
         }
         *ret_address = strdup(options->metrics);
-        return *ret_address != NULL ? 0 : -ENOMEM;
+        return *ret_address != nullptr ? 0 : -ENOMEM;
     }
     port += port <= UINT16_MAX - METRICS_PORT_STEP ? METRICS_PORT_STEP
                                                    : -METRICS_PORT_STEP;
     if (asprintf(ret_address, "127.0.0.1:%d", port) < 0) {
-        *ret_address = NULL;
+        *ret_address = nullptr;
         return -ENOMEM;
     }
     return 0;

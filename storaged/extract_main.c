@@ -84,7 +84,7 @@ static int add_only(struct extract_options *options,
         return 0;
     }
     only[options->n_only] = strndup(path, length);
-    if (only[options->n_only] == NULL) {
+    if (only[options->n_only] == nullptr) {
         return fail(EXIT_FAILED, err_text(ENOMEM));
     }
     options->n_only++;
@@ -100,10 +100,10 @@ static int parse(int argc,
                  struct extract_options *options)
 {
     static const struct option known[] = {
-        { "to", required_argument, NULL, 't' },
-        { "only", required_argument, NULL, 'o' },
-        { "keys", required_argument, NULL, 'k' },
-        { "snapshot", required_argument, NULL, 's' },
+        { "to", required_argument, nullptr, 't' },
+        { "only", required_argument, nullptr, 'o' },
+        { "keys", required_argument, nullptr, 'k' },
+        { "snapshot", required_argument, nullptr, 's' },
         { 0 },
     };
     struct command_line line;
@@ -135,8 +135,8 @@ static int parse(int argc,
             status = fail(EXIT_USAGE, msg.text);
         }
     }
-    if (status == 0 &&
-        (options->to == NULL || *options->to == '\0' || options->n_dirs == 0)) {
+    if (status == 0 && (options->to == nullptr || *options->to == '\0' ||
+                        options->n_dirs == 0)) {
         status = fail(EXIT_USAGE, "--to OUT and at least one data directory "
                                   "are required: see --help");
     }
@@ -157,7 +157,7 @@ static int run(const struct extract_options *options)
 
 int extract_main(int argc, char *const *argv)
 {
-    struct extract_options options = { .to = NULL };
+    struct extract_options options = { .to = nullptr };
     const char **dirs;
     char **only;
     int status;
@@ -169,7 +169,7 @@ int extract_main(int argc, char *const *argv)
     log_set_level(LOG_WARN);
     dirs = calloc((size_t)argc, sizeof *dirs);
     only = calloc((size_t)argc, sizeof *only);
-    status = dirs != NULL && only != NULL
+    status = dirs != nullptr && only != nullptr
                  ? parse(argc, argv, dirs, only, &options)
                  : fail(EXIT_FAILED, err_text(ENOMEM));
     if (status == 0) {

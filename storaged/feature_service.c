@@ -21,7 +21,7 @@ static void handle_feature_level(struct rpc_request *rpc, void *context)
             : -superblock_require_level(service->superblock, request->require);
     reply.supported = FEATURE_LEVEL_MAX;
     reply.incarnation = superblock_incarnation(service->superblock);
-    rpc_reply(rpc, &reply.base, NULL, 0, 0);
+    rpc_reply(rpc, &reply.base, nullptr, 0, 0);
 }
 
 void feature_service_bind(struct feature_service *service,

@@ -23,7 +23,8 @@ static bool has_moved(const struct cluster_node *self, struct map_tracker *maps)
 {
     struct cluster_map *map = map_tracker_get(maps);
     const struct cluster_node *known = cluster_map_node(map, self->id);
-    bool differs = known != NULL && strcmp(known->address, self->address) != 0;
+    bool differs =
+        known != nullptr && strcmp(known->address, self->address) != 0;
 
     cluster_map_unref(map);
     return differs;
@@ -38,7 +39,7 @@ int local_nodes_pin(const struct node_config *config,
     bool pins_host = has_moved(self, maps);
     int rc = 0;
 
-    if (config->local_nodes == NULL) {
+    if (config->local_nodes == nullptr) {
         return 0;
     }
     for (size_t i = 0; i < config->map->n_nodes && rc == 0; i++) {

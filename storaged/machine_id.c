@@ -15,7 +15,7 @@ static uint64_t hash_boot_id(void)
     FILE *file = fopen("/proc/sys/kernel/random/boot_id", "re");
     uint64_t hash = 0;
 
-    if (file == NULL) {
+    if (file == nullptr) {
         return 0;
     }
     for (int c = fgetc(file); c != EOF; c = fgetc(file)) {
@@ -32,7 +32,7 @@ static uint32_t find_simulated_host(const char *listen)
     struct sockaddr_in ip4;
     uint32_t offset;
 
-    if (rpc_address_resolve(listen, &address, NULL) != 0 ||
+    if (rpc_address_resolve(listen, &address, nullptr) != 0 ||
         address.ss_family != AF_INET) {
         return 0;
     }

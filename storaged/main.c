@@ -75,7 +75,7 @@ static void block_signals(sigset_t *ret_ending)
     const struct sigaction ignore = { .sa_handler = SIG_IGN };
 
     *ret_ending = SIGNAL_SET_BLOCKED(SIGTERM, SIGINT);
-    (void)sigaction(SIGPIPE, &ignore, NULL);
+    (void)sigaction(SIGPIPE, &ignore, nullptr);
 }
 
 /* metrics_http_config.write */
@@ -92,12 +92,12 @@ static struct metrics_http *start_metrics(struct node *node,
 {
     struct metrics_http_config config = { .write = write_metrics,
                                           .context = node };
-    struct metrics_http *http = NULL;
+    struct metrics_http *http = nullptr;
     struct errmsg msg = { "out of memory" };
     char *address;
     int rc = daemon_metrics_address(options, node_port(node), &address);
 
-    if (rc == 0 && address != NULL) {
+    if (rc == 0 && address != nullptr) {
         config.address = address;
         rc = metrics_http_start(&config, &http, &msg);
     }
@@ -113,9 +113,9 @@ static struct metrics_http *start_metrics(struct node *node,
 static int64_t ping_watchdog(void *context)
 {
     int64_t period_ms = notify_watchdog_ms();
-    FILE *page = period_ms > 0 ? fopen("/dev/null", "we") : NULL;
+    FILE *page = period_ms > 0 ? fopen("/dev/null", "we") : nullptr;
 
-    if (page != NULL) {
+    if (page != nullptr) {
         node_write_metrics(context, page);
         (void)fclose(page);
         notify_send("WATCHDOG=1");
@@ -128,7 +128,7 @@ static int wait_for_signal(const struct process *process, int64_t ms)
 {
     struct timespec period = { .tv_sec = ms / 1000,
                                .tv_nsec = ms % 1000 * 1000000 };
-    int signo = sigtimedwait(&process->ending, NULL, &period);
+    int signo = sigtimedwait(&process->ending, nullptr, &period);
 
     return signo > 0 ? signo : 0;
 }
@@ -203,7 +203,7 @@ static int supervise(const struct process *process,
 {
     const struct disk_monitor_config config = { check_node, node,
                                                 options->disk_timeout_ms };
-    struct disk_monitor *monitor = NULL;
+    struct disk_monitor *monitor = nullptr;
     struct worker watchdog = { 0 };
     int rc = disk_monitor_new(&config, &monitor);
 
@@ -262,14 +262,14 @@ static int serve(const struct process *process,
                  const struct cluster_map *map,
                  struct errmsg *msg)
 {
-    const char *address = options->listen != NULL
+    const char *address = options->listen != nullptr
                               ? options->listen
                               : cluster_map_node(map, options->id)->address;
-    struct metrics_http *metrics = NULL;
+    struct metrics_http *metrics = nullptr;
     int rc = start_node(node, msg);
 
     if (rc == 0) {
-        rpc_self_check_warn(node_port(node), options->identity != NULL);
+        rpc_self_check_warn(node_port(node), options->identity != nullptr);
         metrics = start_metrics(node, options);
         if (process->restart.delay_ms > 0) {
             log_info("the node has started again node=%" PRIu32, options->id);
@@ -293,7 +293,7 @@ static int check_mounts(const struct daemon_options *options,
 {
     int rc = mount_record_check(options->mount_record, options->data, msg);
 
-    return rc == 0 && options->metadata != NULL
+    return rc == 0 && options->metadata != nullptr
                ? mount_record_check(options->metadata_record, options->metadata,
                                     msg)
                : rc;
@@ -303,7 +303,7 @@ static int check_mounts(const struct daemon_options *options,
  * only when systemd starts the service. */
 static bool needs_service_restart(const char *data)
 {
-    return getenv("NOTIFY_SOCKET") != NULL && /* NOLINT: nothing sets it */
+    return getenv("NOTIFY_SOCKET") != nullptr && /* NOLINT: nothing sets it */
            data_dir_is_empty(data);
 }
 
@@ -352,7 +352,7 @@ static void record_mount(const struct daemon_options *options)
     struct errmsg msg = { "" };
 
     if (mount_record_update(options->mount_record, options->data, &msg) != 0 ||
-        (options->metadata != NULL &&
+        (options->metadata != nullptr &&
          mount_record_update(options->metadata_record, options->metadata,
                              &msg) != 0)) {
         log_warn("cannot record the disk of the data directory, so the node "
@@ -368,8 +368,8 @@ static int load_identity(const struct daemon_options *options,
                          struct identity **ret_identity,
                          struct errmsg *msg)
 {
-    *ret_identity = NULL;
-    if (options->identity == NULL) {
+    *ret_identity = nullptr;
+    if (options->identity == nullptr) {
         errmsg_set(msg,
                    "storaged.conf has no identity: set identity to the file "
                    "that 'gabion cluster create' generated for this node, or "
@@ -426,7 +426,7 @@ static int run_node(const struct process *process,
                                   .conf = options->cluster,
                                   .local_nodes = process->local_nodes,
                                   .keys = options->keys };
-    struct node *node = NULL;
+    struct node *node = nullptr;
     struct errmsg msg = { "" };
     bool is_restart = process->restart.delay_ms > 0;
     int rc = is_restart ? wait_for_disk(process, options) : 0;
@@ -518,7 +518,7 @@ static int load_conf(const struct daemon_options *options,
         return rc;
     }
     cluster_map_unref(*ret_map);
-    *ret_map = NULL;
+    *ret_map = nullptr;
     return cluster_map_load(options->cluster, ret_map, msg);
 }
 
@@ -527,14 +527,14 @@ static int run(const struct process *process,
 {
     const char *config = command->config;
     struct daemon_options options;
-    struct cluster_map *map = NULL;
+    struct cluster_map *map = nullptr;
     struct errmsg msg = { "" };
     int status;
 
     if (daemon_options_read(config, &options, &msg) != 0 ||
         load_conf(&options, &map, &msg) != 0) {
         status = fail(EXIT_CONFIG, msg.text);
-    } else if (cluster_map_node(map, options.id) == NULL) {
+    } else if (cluster_map_node(map, options.id) == nullptr) {
         errmsg_set(&msg, "%s: node %" PRIu32 " is not in %s", config,
                    options.id, options.cluster);
         status = fail(EXIT_CONFIG, msg.text);

@@ -54,13 +54,13 @@ int node_new(const struct node_config *config,
     struct node *node;
     int rc;
 
-    if (cluster_map_node(config->map, config->id) == NULL) {
+    if (cluster_map_node(config->map, config->id) == nullptr) {
         errmsg_set(msg, "node %" PRIu32 " is not in the cluster map",
                    config->id);
         return -EINVAL;
     }
     node = calloc(1, sizeof *node);
-    if (node == NULL) {
+    if (node == nullptr) {
         errmsg_set(msg, "%s", err_text(ENOMEM));
         return -ENOMEM;
     }
@@ -124,7 +124,7 @@ int node_start(struct node *node, struct errmsg *msg)
     if (rc == 0) {
         rc = scrub_service_start(node->scrub_service);
     }
-    if (rc == 0 && node->registrar != NULL) {
+    if (rc == 0 && node->registrar != nullptr) {
         registrar_start(node->registrar);
     }
     if (rc == 0) {
@@ -220,7 +220,7 @@ void node_stop(struct node *node)
 
 void node_free(struct node *node)
 {
-    if (node == NULL) {
+    if (node == nullptr) {
         return;
     }
     assert(!node->is_started);

@@ -27,7 +27,7 @@ static int make_dir(const char *data,
     int rc;
 
     if (asprintf(ret_path, "%s/%s", data, name) < 0) {
-        *ret_path = NULL;
+        *ret_path = nullptr;
         return -ENOMEM;
     }
     rc = mkdir(*ret_path, 0755) == 0 || errno == EEXIST
@@ -88,7 +88,7 @@ int node_dirs_open_store(const struct node_config *config,
                          struct block_store **ret_store,
                          struct errmsg *msg)
 {
-    struct block_store_options options = { .dir = NULL };
+    struct block_store_options options = { .dir = nullptr };
     char index[PATH_MAX];
     char *path;
     int rc = node_dirs_prepare(config, "blocks", &path, &options.reserve, msg);
@@ -96,7 +96,7 @@ int node_dirs_open_store(const struct node_config *config,
     (void)snprintf(index, sizeof index, "%s/" INDEX_PLACE_APART, config->data);
     if (rc == 0) {
         options.dir = path;
-        options.index = index_place_is_apart(config->data) ? index : NULL;
+        options.index = index_place_is_apart(config->data) ? index : nullptr;
         rc = block_store_open(&options, ret_store, msg);
     }
     free(path);

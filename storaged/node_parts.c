@@ -155,7 +155,7 @@ static int make_meta(struct node *node,
         .news_context = node
     };
     uint64_t reserve;
-    char *dir = NULL;
+    char *dir = nullptr;
     int rc = node_dirs_prepare(config, "meta", &dir, &reserve, msg);
 
     if (rc == 0) {
@@ -281,7 +281,7 @@ static const struct cluster_map *first_map(void *context)
     const struct node *node = context;
     const struct formation_list *list = formation_get_list(node->formation);
 
-    return list != NULL ? list->map : NULL;
+    return list != nullptr ? list->map : nullptr;
 }
 
 /* conf_watch_config.changed */
@@ -297,8 +297,8 @@ static int watch_conf(struct node *node, const struct node_config *config)
     const struct conf_watch_config watch = { config->conf, first_map,
                                              newest_map, report_conf, node };
 
-    return config->conf != NULL ? conf_watch_start(&watch, &node->conf_watch)
-                                : 0;
+    return config->conf != nullptr ? conf_watch_start(&watch, &node->conf_watch)
+                                   : 0;
 }
 
 static int make_identities(struct node *node, const struct node_config *config)
@@ -315,7 +315,7 @@ static int make_identities(struct node *node, const struct node_config *config)
         .context = node,
     };
 
-    return node->identity != NULL && config->identity_path != NULL
+    return node->identity != nullptr && config->identity_path != nullptr
                ? identity_renewer_new(&identities, &node->identities)
                : 0;
 }
@@ -323,7 +323,7 @@ static int make_identities(struct node *node, const struct node_config *config)
 /* Where the node listens. */
 static const char *node_listen(const struct node_config *config)
 {
-    return config->listen != NULL ? config->listen : node_address(config);
+    return config->listen != nullptr ? config->listen : node_address(config);
 }
 
 static int make_report(struct node *node, const struct node_config *config)
@@ -338,7 +338,7 @@ static int make_report(struct node *node, const struct node_config *config)
     if (rc == 0) {
         rc = admin_recorder_new(node->rpc, node->maps, &node->admins);
     }
-    if (node->identity != NULL) {
+    if (node->identity != nullptr) {
         expiry_set(&node->expiry, node->identity);
     }
     node->report = (struct node_report){ metadata_get_space(node->meta),
@@ -382,7 +382,7 @@ static int make_registrar(struct node *node,
                                                 .maps = node->maps,
                                                 .rpc = node->rpc };
 
-    return config->authority != NULL
+    return config->authority != nullptr
                ? registrar_new(&registrar, &node->registrar, msg)
                : 0;
 }
@@ -409,7 +409,7 @@ static int make_server(struct node *node,
     scrub_service_bind(node->scrub_service, &bindings);
     metadata_bind(node->meta, &bindings);
     formation_bind(node->formation, &bindings);
-    if (node->registrar != NULL) {
+    if (node->registrar != nullptr) {
         registrar_bind(node->registrar, &bindings);
     }
     rc = reuse_guard_new(node->maps, node->rpc, &bindings, &node->reuse);
@@ -421,7 +421,7 @@ static int make_server(struct node *node,
     node->access.time = node->time;
     node->access.maps = node->maps;
     node->access.throttle = node->throttle;
-    for (size_t i = 0; node->identity != NULL && i < bindings.n; i++) {
+    for (size_t i = 0; node->identity != nullptr && i < bindings.n; i++) {
         access_wrap_method(&node->access, &bindings.items[i],
                            &node->wrappers[i]);
     }
@@ -470,7 +470,7 @@ int node_parts_new(struct node *node,
     int rc = data_repair_open(config->data, config->map->id, config->id,
                               &node->superblock, msg);
 
-    if (rc == 0 && config->metadata != NULL) {
+    if (rc == 0 && config->metadata != nullptr) {
         rc = meta_dir_link(config->data, config->metadata, config->id, msg);
     }
     if (rc == 0) {
@@ -487,7 +487,7 @@ int node_parts_new(struct node *node,
                           node->time);
         rc = data_keys_new(config->id, config->keys, config->map, &node->keys);
     }
-    if (rc == 0 && config->local_nodes != NULL) {
+    if (rc == 0 && config->local_nodes != nullptr) {
         data_keys_begin_sealing(node->keys);
     }
     if (rc == 0) {

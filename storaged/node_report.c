@@ -40,7 +40,7 @@ static void send_with_callers(const struct node_report *report,
     Gabion__CallerCertificate *messages = calloc(n + 1, sizeof *messages);
 
     reply->caller = calloc(n + 1, sizeof(Gabion__CallerCertificate *));
-    for (size_t i = 0; i < n && messages != NULL && reply->caller != NULL;
+    for (size_t i = 0; i < n && messages != nullptr && reply->caller != nullptr;
          i++) {
         if (receiver->kind != ROLE_CLIENT || receiver->id == list[i].role.id) {
             gabion__caller_certificate__init(&messages[i]);
@@ -49,7 +49,7 @@ static void send_with_callers(const struct node_report *report,
             reply->caller[reply->n_caller++] = &messages[i];
         }
     }
-    rpc_reply(request, &reply->base, NULL, 0, 0);
+    rpc_reply(request, &reply->base, nullptr, 0, 0);
     free(reply->caller);
     free(messages);
     free(list);
@@ -119,7 +119,7 @@ void node_report_set_disks(struct node_report *report,
     report->disk_class = disk_meter_class(data);
     report->outages = disk_outages_get(data);
     report->has_fast_metadata =
-        metadata != NULL && disk_meter_class(metadata) == DISK_CLASS_SSD;
+        metadata != nullptr && disk_meter_class(metadata) == DISK_CLASS_SSD;
 }
 
 void node_report_send(void *context,
@@ -143,7 +143,7 @@ void node_report_send(void *context,
     }
     reply->expiry_ns = agreed_time_get_clock(report->time).time_ms * 1000000;
     if (message->clock_only) {
-        rpc_reply(request, &reply->base, NULL, 0, 0);
+        rpc_reply(request, &reply->base, nullptr, 0, 0);
         return;
     }
     set_damage(report, reply);
@@ -184,11 +184,11 @@ void node_report_send(void *context,
     if (message->callers && has_role) {
         send_with_callers(report, request, &caller.role, reply);
     } else {
-        rpc_reply(request, &reply->base, NULL, 0, 0);
+        rpc_reply(request, &reply->base, nullptr, 0, 0);
     }
-    reply->has_key = NULL;
-    reply->link_fault = NULL;
-    reply->slow_part = NULL;
+    reply->has_key = nullptr;
+    reply->link_fault = nullptr;
+    reply->slow_part = nullptr;
 }
 
 static void write_space(struct meta_space *space, FILE *page)

@@ -37,6 +37,6 @@ static int64_t ping(void *context)
 int notify_keep_alive(struct worker *worker)
 {
     return notify_watchdog_ms() > 0
-               ? worker_start(worker, "keep-alive", ping, NULL, 0)
+               ? worker_start(worker, "keep-alive", ping, nullptr, 0)
                : 0;
 }

@@ -18,7 +18,7 @@ static int finish(const char *data,
                   int rc,
                   struct errmsg *msg)
 {
-    int owner_rc = data_dir_restore_owner(data, rc == 0 ? msg : NULL);
+    int owner_rc = data_dir_restore_owner(data, rc == 0 ? msg : nullptr);
 
     superblock_close(superblock);
     return rc != 0 ? rc : owner_rc;
@@ -33,8 +33,8 @@ int offline_recover(const struct daemon_options *options,
                                .node = options->id,
                                .shards = shards,
                                .file = stdout };
-    struct superblock *superblock = NULL;
-    char *dir = NULL;
+    struct superblock *superblock = nullptr;
+    char *dir = nullptr;
     int rc =
         superblock_open(options->data, map->id, options->id, &superblock, msg);
 
@@ -42,7 +42,7 @@ int offline_recover(const struct daemon_options *options,
         rc = db_files_convert(options->data, superblock, msg);
     }
     if (rc == 0 && asprintf(&dir, "%s/meta", options->data) < 0) {
-        dir = NULL;
+        dir = nullptr;
         rc = -ENOMEM;
     }
     if (rc == 0) {
@@ -59,7 +59,7 @@ int offline_remedy(const struct daemon_options *options,
                    struct errmsg *msg)
 {
     const char *data = options->data;
-    struct superblock *superblock = NULL;
+    struct superblock *superblock = nullptr;
     int rc = superblock_open(data, map->id, options->id, &superblock, msg);
 
     if (rc == 0) {
@@ -70,7 +70,7 @@ int offline_remedy(const struct daemon_options *options,
     rc = finish(data, superblock, rc, msg);
     return rc != 0 || remedy == REMEDY_DISCARD
                ? rc
-               : offline_recover(options, map, NULL, msg);
+               : offline_recover(options, map, nullptr, msg);
 }
 
 int offline_restore(const struct daemon_options *options,
@@ -79,11 +79,11 @@ int offline_restore(const struct daemon_options *options,
                     int64_t *ret_taken_ns,
                     struct errmsg *msg)
 {
-    struct superblock *superblock = NULL;
+    struct superblock *superblock = nullptr;
     int rc =
         superblock_open(options->data, map->id, options->id, &superblock, msg);
 
-    if (rc == 0 && options->metadata != NULL) {
+    if (rc == 0 && options->metadata != nullptr) {
         rc = mount_record_check(options->metadata_record, options->metadata,
                                 msg);
     }

@@ -77,7 +77,7 @@ static bool is_foreign(const struct cluster_map *map,
         return false;
     }
     client = cluster_map_client(map, caller.role.id);
-    return client != NULL && client->confines.path[0] != '\0' &&
+    return client != nullptr && client->confines.path[0] != '\0' &&
            (client->confines.number != session_number_client(session) ||
             cluster_reuse_predates(map, session, client->confines.number));
 }
@@ -97,7 +97,7 @@ static uint8_t *next_doubtful(struct reuse_guard *guard,
         const Gabion__BlockKey *key = i == 0 ? get->key : get->more[i - 1]->key;
         struct object_id id;
 
-        if (key == NULL || key->object.len != OBJECT_ID_SIZE) {
+        if (key == nullptr || key->object.len != OBJECT_ID_SIZE) {
             continue;
         }
         object_id_decode(key->object.data, &id);
@@ -107,7 +107,7 @@ static uint8_t *next_doubtful(struct reuse_guard *guard,
             return key->object.data;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static bool should_abort(void *worker)
@@ -158,7 +158,7 @@ static struct rpc_request *dequeue(struct reuse_guard *guard)
 {
     LOCK_GUARD(&guard->lock);
     if (guard->n_waiting == 0) {
-        return NULL;
+        return nullptr;
     }
     guard->n_waiting--;
     return guard->waiting[guard->first++ % WAITING_MAX];
@@ -173,7 +173,7 @@ static void refuse_waiting(struct reuse_guard *guard)
 {
     struct rpc_request *request;
 
-    while ((request = dequeue(guard)) != NULL) {
+    while ((request = dequeue(guard)) != nullptr) {
         refuse(request);
     }
 }
@@ -187,12 +187,12 @@ static int64_t serve_next(void *context)
     size_t index = 0;
     int rc = 0;
 
-    if (request == NULL) {
+    if (request == nullptr) {
         return WORKER_NO_TIMER;
     }
     map = map_tracker_get(guard->maps);
     while (rc == 0 &&
-           (encoded = next_doubtful(guard, map, request, &index)) != NULL) {
+           (encoded = next_doubtful(guard, map, request, &index)) != nullptr) {
         rc = index <= KEYS_MAX ? check_object(guard, map, encoded) : -EINVAL;
     }
     cluster_map_unref(map);
@@ -212,8 +212,8 @@ static void on_get(struct rpc_request *request, void *context)
     struct reuse_guard *guard = context;
     struct cluster_map *map = map_tracker_get(guard->maps);
     size_t index = 0;
-    bool is_doubtful =
-        map->has_confined && next_doubtful(guard, map, request, &index) != NULL;
+    bool is_doubtful = map->has_confined &&
+                       next_doubtful(guard, map, request, &index) != nullptr;
 
     cluster_map_unref(map);
     if (!is_doubtful) {
@@ -231,12 +231,12 @@ int reuse_guard_new(struct map_tracker *maps,
     struct reuse_guard *guard = calloc(1, sizeof *guard);
     int rc;
 
-    if (guard == NULL) {
+    if (guard == nullptr) {
         return -ENOMEM;
     }
     guard->maps = maps;
     guard->rpc = rpc;
-    (void)pthread_mutex_init(&guard->lock, NULL);
+    (void)pthread_mutex_init(&guard->lock, nullptr);
     rc = worker_start_shared(&guard->worker, "reuse-guard", serve_next, guard,
                              0);
     if (rc != 0) {
@@ -250,7 +250,7 @@ int reuse_guard_new(struct map_tracker *maps,
             bindings->items[i].context = guard;
         }
     }
-    assert(guard->inner.handler != NULL);
+    assert(guard->inner.handler != nullptr);
     *ret_guard = guard;
     return 0;
 }
@@ -266,7 +266,7 @@ void reuse_guard_stop(struct reuse_guard *guard)
 
 void reuse_guard_free(struct reuse_guard *guard)
 {
-    if (guard != NULL) {
+    if (guard != nullptr) {
         worker_stop(&guard->worker);
         (void)pthread_mutex_destroy(&guard->lock);
         free(guard);

@@ -18,14 +18,14 @@ static int load_map(const char *data,
                     struct cluster_map **ret_map,
                     struct errmsg *msg)
 {
-    ProtobufCMessage *message = NULL;
+    ProtobufCMessage *message = nullptr;
     struct errmsg why = { "" };
     int rc = state_file_load_in(data, "map", &gabion__cluster_map__descriptor,
                                 &message, &why);
 
     if (rc == 0) {
         rc = cluster_map_decode((Gabion__ClusterMap *)message, ret_map, &why);
-        protobuf_c_message_free_unpacked(message, NULL);
+        protobuf_c_message_free_unpacked(message, nullptr);
     }
     if (rc != 0) {
         errmsg_set(msg, "%s/map: %s", data,
@@ -42,46 +42,46 @@ static void choose_policy(const char *data,
                           const struct cluster_map *map,
                           char ret_text[POLICY_TEXT_SIZE])
 {
-    ProtobufCMessage *message = NULL;
+    ProtobufCMessage *message = nullptr;
 
     policy_print(map->policy.k, map->policy.m, ret_text);
     if (state_file_load_in(data, "formation", &gabion__formation__descriptor,
                            &message, &(struct errmsg){ "" }) == 0) {
         const Gabion__ClusterMap *first = ((Gabion__Formation *)message)->map;
 
-        if (first != NULL && first->policy != NULL &&
+        if (first != nullptr && first->policy != nullptr &&
             first->policy->k + first->policy->m <= map->n_nodes) {
             policy_print(first->policy->k, first->policy->m, ret_text);
         }
-        protobuf_c_message_free_unpacked(message, NULL);
+        protobuf_c_message_free_unpacked(message, nullptr);
     }
 }
 
 static int print_cluster(char *const *dirs, bool is_current, struct errmsg *msg)
 {
-    struct cluster_map *newest = NULL;
+    struct cluster_map *newest = nullptr;
     char policy[POLICY_TEXT_SIZE];
     int rc = 0;
 
-    for (; *dirs != NULL && rc == 0; dirs++) {
-        struct cluster_map *map = NULL;
+    for (; *dirs != nullptr && rc == 0; dirs++) {
+        struct cluster_map *map = nullptr;
 
         if (load_map(*dirs, &map, msg) != 0) {
             continue;
         }
-        if (newest != NULL && map->id != newest->id) {
+        if (newest != nullptr && map->id != newest->id) {
             errmsg_set(msg,
                        "%s belongs to another cluster than the disks before it",
                        *dirs);
             rc = -EEXIST;
-        } else if (newest == NULL || map->version > newest->version) {
+        } else if (newest == nullptr || map->version > newest->version) {
             cluster_map_unref(newest);
             newest = cluster_map_ref(map);
             choose_policy(*dirs, map, policy);
         }
         cluster_map_unref(map);
     }
-    if (newest == NULL) {
+    if (newest == nullptr) {
         return -ENOENT;
     }
     if (is_current) {
@@ -108,7 +108,7 @@ static int check_complete(const char *data,
                           const struct recover *replicas,
                           struct errmsg *msg)
 {
-    struct cluster_map *map = NULL;
+    struct cluster_map *map = nullptr;
     int rc = load_map(data, &map, msg);
 
     if (rc == 0) {
@@ -154,8 +154,8 @@ static int run_on_node(step_fn *step,
                        const char *witness,
                        struct errmsg *msg)
 {
-    struct superblock *superblock = NULL;
-    struct cluster_map *conf = NULL;
+    struct superblock *superblock = nullptr;
+    struct cluster_map *conf = nullptr;
     struct daemon_options options;
     struct arena arena = { 0 };
     int rc = daemon_options_read(config, &options, msg);
@@ -175,10 +175,10 @@ static int run_on_node(step_fn *step,
             .shards = "all",
             .file = stdout,
             .is_lossless = true,
-            .was_witnessed = witness != NULL && step == take_over,
-            .witness_dir = witness != NULL && step == check_complete
+            .was_witnessed = witness != nullptr && step == take_over,
+            .witness_dir = witness != nullptr && step == check_complete
                                ? arena_printf(&arena, "%s/meta", witness)
-                               : NULL,
+                               : nullptr,
         };
 
         rc = step(options.data, &replicas, msg);

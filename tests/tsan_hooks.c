@@ -81,7 +81,7 @@ grpc_slice hook_slice_new_with_user_data(void *data,
 {
     struct destructor *destructor = malloc(sizeof *destructor);
 
-    if (destructor == NULL) {
+    if (destructor == nullptr) {
         abort();
     }
     *destructor = (struct destructor){ destroy, context };

@@ -36,8 +36,8 @@ static void catch_signals(void)
                                       .sa_flags =
                                           (int)(SA_RESETHAND | SA_RESTART) };
 
-    (void)sigaction(SIGINT, &action, NULL);
-    (void)sigaction(SIGTERM, &action, NULL);
+    (void)sigaction(SIGINT, &action, nullptr);
+    (void)sigaction(SIGTERM, &action, nullptr);
 }
 
 #define ROW(name, word, function)   { &name##_group, word, function },
@@ -53,11 +53,11 @@ static command_fn *find_command(const struct tree_call *call)
 
     for (size_t i = 0; i < sizeof commands / sizeof *commands; i++) {
         if (call->command ==
-            tree_command_find(commands[i].group, commands[i].word, NULL)) {
+            tree_command_find(commands[i].group, commands[i].word, nullptr)) {
             return commands[i].run;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static int run_with_map(command_fn *command,
@@ -82,7 +82,7 @@ static int run_with_map(command_fn *command,
 
 static int run_on_cluster(command_fn *command, struct command_run *run)
 {
-    struct cluster_map *map = NULL;
+    struct cluster_map *map = nullptr;
     int rc = tree_call_connect(run->call, &run->cluster.rpc, &map, run->msg);
 
     if (rc == 0) {
@@ -116,7 +116,7 @@ static int dispatch(const struct tree_call *call, struct errmsg *msg)
 {
     command_fn *command = find_command(call);
 
-    if (command != NULL) {
+    if (command != nullptr) {
         return run_command(command, call, msg);
     }
     if (call->group == &version_group) {
@@ -129,9 +129,9 @@ static int dispatch(const struct tree_call *call, struct errmsg *msg)
 
 int main(int argc, char **argv)
 {
-    static const struct tree_group *const groups[] = { &version_group,
-                                                       COMMAND_TRANSFERS(GROUP)
-                                                           NULL };
+    static const struct tree_group *const groups[] = {
+        &version_group, COMMAND_TRANSFERS(GROUP) nullptr
+    };
     struct tree_call call = { .is_parsed = true };
     struct errmsg msg = { "" };
     int rc = 0;

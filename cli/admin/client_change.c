@@ -27,10 +27,10 @@ int client_change(struct rpc_client *rpc,
         CALL_CHANGE_CLIENT(TO_PLANNER(rpc, map, msg), &reply, .name = role.name,
                            .id = role.id, .confines = confines);
 
-    if (rc == 0 && confines != NULL) {
+    if (rc == 0 && confines != nullptr) {
         confines->number = reply->number;
     }
-    gabion__change_client_reply__free_unpacked(reply, NULL);
+    gabion__change_client_reply__free_unpacked(reply, nullptr);
     return rc;
 }
 
@@ -42,5 +42,5 @@ int client_remove(struct rpc_client *rpc,
     struct role role = { .kind = ROLE_CLIENT };
 
     (void)snprintf(role.name, sizeof role.name, "%s", name);
-    return client_change(rpc, map, role, NULL, msg);
+    return client_change(rpc, map, role, nullptr, msg);
 }

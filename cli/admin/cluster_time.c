@@ -32,7 +32,7 @@ static int adopt_until(struct rpc_client *rpc,
     if (rc == 0) {
         clock_correct(boot_ns);
     }
-    if (rc == 0 && ret_expiry_ns != NULL) {
+    if (rc == 0 && ret_expiry_ns != nullptr) {
         int64_t now_ns = clock_boot_ns();
         /* Nodes of 0.6.0 expire by the agreed time. */
         int64_t expiry_boot_ns =
@@ -64,8 +64,9 @@ int cluster_time_adopt(struct rpc_client *rpc,
                        const struct cluster_map *map,
                        struct errmsg *msg)
 {
-    return describe(adopt_until(rpc, map, clock_mono_ms() + PATIENCE_MS, NULL),
-                    "date the certificate", msg);
+    return describe(
+        adopt_until(rpc, map, clock_mono_ms() + PATIENCE_MS, nullptr),
+        "date the certificate", msg);
 }
 
 int cluster_time_expiry(struct rpc_client *rpc,
@@ -84,14 +85,14 @@ void cluster_time_try(const char *identity, char *const *seeds, size_t n_seeds)
                                          .n_seeds = n_seeds,
                                          .deadline_ms =
                                              clock_mono_ms() + TRY_MS };
-    struct rpc_client *rpc = NULL;
-    struct cluster_map *map = NULL;
+    struct rpc_client *rpc = nullptr;
+    struct cluster_map *map = nullptr;
     struct errmsg ignored = { "" };
 
     if (n_seeds > 0 &&
         (cluster_client_new(identity, &rpc, &ignored) != 0 ||
          cluster_client_get_map(rpc, &query, &map, &ignored) != 0 ||
-         adopt_until(rpc, map, query.deadline_ms, NULL) != 0)) {
+         adopt_until(rpc, map, query.deadline_ms, nullptr) != 0)) {
         (void)fputs("warning: cannot get the agreed time from the nodes, using "
                     "this machine's clock\n",
                     stderr);

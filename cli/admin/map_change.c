@@ -31,7 +31,7 @@ static bool start_query(struct rpc_client *rpc,
     struct rpc_queue *queue = rpc_client_thread_queue(rpc);
     struct rpc_peer *peer;
 
-    if (queue == NULL ||
+    if (queue == nullptr ||
         rpc_client_node(rpc, node->id, node->address, &peer) != 0) {
         return false;
     }
@@ -56,8 +56,8 @@ static uint64_t finish_query(struct rpc_client *rpc,
     }
     reply = (const void *)call->reply;
     if (call->rc == 0 && reply->error == 0) {
-        version = reply->map != NULL ? reply->map->version
-                                     : MAX(reply->version, known);
+        version = reply->map != nullptr ? reply->map->version
+                                        : MAX(reply->version, known);
     }
     rpc_call_clear(call);
     return version;
@@ -102,7 +102,7 @@ static void await_nodes(struct rpc_client *rpc, const struct cluster_map *map)
     uint64_t *versions = calloc(map->n_nodes, sizeof *versions);
     uint64_t newest = 0;
 
-    if (versions == NULL) {
+    if (versions == nullptr) {
         return;
     }
     for (size_t i = 0; i < map->n_nodes; i++) {
@@ -144,12 +144,12 @@ static bool await_moves(const struct leader_call *call,
         .cluster = call->map->id,
         .deadline_ms = clock_mono_ms() + REPLY_MS,
     };
-    struct cluster_map *map = NULL;
+    struct cluster_map *map = nullptr;
     bool has_moved =
-        call->msg != NULL &&
-        strstr(call->msg->text, CLUSTER_SLOTS_MOVING) != NULL &&
-        query.nodes != NULL &&
-        cluster_client_get_map(call->rpc, &query, &map, NULL) == 0 &&
+        call->msg != nullptr &&
+        strstr(call->msg->text, CLUSTER_SLOTS_MOVING) != nullptr &&
+        query.nodes != nullptr &&
+        cluster_client_get_map(call->rpc, &query, &map, nullptr) == 0 &&
         newest_map_await_moves(call->rpc, &map, deadline_ms);
 
     cluster_map_unref(map);
@@ -196,5 +196,5 @@ int map_change_administer(struct rpc_client *rpc,
                           Gabion__AdministerRequest *request,
                           struct errmsg *msg)
 {
-    return call_administer(TO_PLANNER(rpc, map, msg), request, NULL);
+    return call_administer(TO_PLANNER(rpc, map, msg), request, nullptr);
 }

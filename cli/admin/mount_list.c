@@ -17,9 +17,9 @@
 /* Errors: -ENOMEM */
 static int complete(Gabion__MountInfo *mount)
 {
-    if (mount->report == NULL) {
+    if (mount->report == nullptr) {
         mount->report = malloc(sizeof *mount->report);
-        if (mount->report == NULL) {
+        if (mount->report == nullptr) {
             return -ENOMEM;
         }
         gabion__mount_report__init(mount->report);
@@ -59,7 +59,7 @@ static int fetch(struct rpc_client *rpc,
     for (size_t i = 0; i < list->n_mount; i++) {
         if (complete(list->mount[i]) != 0) {
             errmsg_set(msg, "%s", err_text(ENOMEM));
-            gabion__list_mounts_reply__free_unpacked(list, NULL);
+            gabion__list_mounts_reply__free_unpacked(list, nullptr);
             return -ENOMEM;
         }
     }

@@ -25,13 +25,13 @@ int newest_map(struct rpc_client *rpc, struct cluster_map **map)
                                    .cluster = known->id,
                                    .deadline_ms =
                                        clock_mono_ms() + TIMEOUT_MS };
-    struct cluster_map *found = NULL;
-    int rc = cluster_client_get_map(rpc, &query, &found, NULL);
+    struct cluster_map *found = nullptr;
+    int rc = cluster_client_get_map(rpc, &query, &found, nullptr);
 
     if (rc == 0 && found->version > known->version) {
         cluster_map_unref(*map);
         *map = found;
-        found = NULL;
+        found = nullptr;
     }
     cluster_map_unref(found);
     return rc == -ENOMEM ? rc : 0;
@@ -54,7 +54,7 @@ static bool has_leader(struct rpc_client *rpc,
                        const struct cluster_map *map,
                        uint32_t shard)
 {
-    return CALL_LIST_SNAPSHOTS(TO_SHARD(rpc, map, shard, NULL), NULL,
+    return CALL_LIST_SNAPSHOTS(TO_SHARD(rpc, map, shard, nullptr), nullptr,
                                .after = INT64_MAX) != -EHOSTUNREACH;
 }
 

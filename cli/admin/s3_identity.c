@@ -18,9 +18,9 @@ Gabion__S3Identity *s3_identity_copy(struct arena *arena,
     uint8_t *bytes;
 
     gabion__s3_identity__init(&plain);
-    if (client != NULL && client->s3.identity != NULL) {
+    if (client != nullptr && client->s3.identity != nullptr) {
         identity = client->s3.identity;
-    } else if (client != NULL && cluster_s3_is_user(client)) {
+    } else if (client != nullptr && cluster_s3_is_user(client)) {
         key = cluster_s3_key(&client->s3, 0);
         plain.key = keys;
         plain.n_key = 1;
@@ -29,7 +29,7 @@ Gabion__S3Identity *s3_identity_copy(struct arena *arena,
         arena_alloc(arena, gabion__s3_identity__get_packed_size(identity) + 1);
     copy = arena_unpack(arena, &gabion__s3_identity__descriptor, bytes,
                         gabion__s3_identity__pack(identity, bytes));
-    assert(copy != NULL);
+    assert(copy != nullptr);
     return copy;
 }
 
@@ -41,7 +41,7 @@ Gabion__S3Key *s3_identity_find_key(const Gabion__S3Identity *identity,
             return identity->key[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Copy an array of `n` pointers, with room for one more. */
@@ -81,7 +81,7 @@ int s3_identity_add_key(struct arena *arena,
     gabion__s3_key__init(key);
     key->access_key = arena_alloc(arena, ACCESS_KEY_ID_SIZE);
     rc = access_key_generate_id(key->access_key);
-    if (rc == 0 && pair.id != NULL) {
+    if (rc == 0 && pair.id != nullptr) {
         rc = s3_identity_seal_key(arena, master, pair, key);
     }
     if (rc == 0) {
@@ -111,7 +111,7 @@ bool s3_identity_key_has_pair(const struct access_key_master *master,
 {
     char secret[ACCESS_KEY_SECRET_SIZE];
 
-    return pair.id != NULL && strcmp(pair.id, cluster_s3_key_id(key)) == 0 &&
+    return pair.id != nullptr && strcmp(pair.id, cluster_s3_key_id(key)) == 0 &&
            cluster_s3_key_secret(master, key, secret) == 0 &&
            strcmp(pair.secret, secret) == 0;
 }
@@ -120,7 +120,7 @@ bool s3_identity_is_revoked(const Gabion__RemovedCopies *revoked,
                             const struct access_key_master *master,
                             struct access_key_pair pair)
 {
-    for (size_t i = 0; revoked != NULL && i < revoked->n_key; i++) {
+    for (size_t i = 0; revoked != nullptr && i < revoked->n_key; i++) {
         if (cluster_revoked_has_pair(revoked->key[i]) &&
             s3_identity_key_has_pair(master, revoked->key[i], pair)) {
             return true;
@@ -141,8 +141,8 @@ size_t s3_identity_drop_revoked(Gabion__S3Identity *identity,
         const Gabion__S3Key *key = identity->key[i];
         const struct access_key_pair pair = { cluster_s3_key_id(key), secret };
 
-        if (cluster_revoked_find_key(revoked, key->access_key) != NULL ||
-            (master != NULL &&
+        if (cluster_revoked_find_key(revoked, key->access_key) != nullptr ||
+            (master != nullptr &&
              cluster_s3_key_secret(master, key, secret) == 0 &&
              s3_identity_is_revoked(revoked, master, pair))) {
             s3_identity_remove_key(identity, key);
@@ -150,7 +150,8 @@ size_t s3_identity_drop_revoked(Gabion__S3Identity *identity,
     }
     explicit_bzero(secret, sizeof secret);
     for (size_t i = 0; i < identity->n_web; i++) {
-        if (cluster_revoked_find_key(revoked, identity->web[i]->id) == NULL) {
+        if (cluster_revoked_find_key(revoked, identity->web[i]->id) ==
+            nullptr) {
             identity->web[n_webs++] = identity->web[i];
         }
     }
@@ -224,7 +225,7 @@ static const Gabion__S3Key *find_unrestricted(
             return identity->key[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* An S3User with the buffer that it may point to. */
@@ -241,7 +242,7 @@ static int encode(Gabion__S3Identity *identity, struct stored_user *ret_stored)
     Gabion__S3User *user = &ret_stored->user;
 
     gabion__s3_user__init(user);
-    if (key == NULL || identity->n_key > 1 || identity->n_web > 0 ||
+    if (key == nullptr || identity->n_key > 1 || identity->n_web > 0 ||
         identity->source != 0) {
         if (getentropy(&identity->revision, sizeof identity->revision) != 0) {
             return -errno;
@@ -249,7 +250,7 @@ static int encode(Gabion__S3Identity *identity, struct stored_user *ret_stored)
         identity->revision |= 1;
         user->identity = identity;
     }
-    if (key != NULL) {
+    if (key != nullptr) {
         user->access_key = key->access_key;
         user->imported_key = key->imported_key;
         user->sealed_secret = key->sealed_secret;
@@ -312,7 +313,7 @@ size_t s3_identity_size(Gabion__S3Identity *identity)
 {
     struct stored_user stored;
 
-    return encode(identity, &stored) == 0 && stored.user.identity != NULL
+    return encode(identity, &stored) == 0 && stored.user.identity != nullptr
                ? gabion__s3_identity__get_packed_size(identity)
                : 0;
 }
@@ -330,10 +331,10 @@ static int save(const struct tree_call *call,
     gabion__change_s3_user__init(&change);
     change.is_copying = is_copying;
     change.previous_key = entry.s3.access_key;
-    if (entry.s3.identity != NULL) {
+    if (entry.s3.identity != nullptr) {
         change.previous_revision = entry.s3.identity->revision;
     }
-    if (identity != NULL) {
+    if (identity != nullptr) {
         int rc = prepare(call->map, entry.name, identity, &stored, msg);
 
         if (rc != 0) {
@@ -344,7 +345,7 @@ static int save(const struct tree_call *call,
         stored.user.owns_client = entry.s3.owns_client;
         change.user = &stored.user;
     }
-    return CALL_CHANGE_CLIENT(TO_PLANNER(call->rpc, call->map, msg), NULL,
+    return CALL_CHANGE_CLIENT(TO_PLANNER(call->rpc, call->map, msg), nullptr,
                               .name = entry.name, .id = entry.id,
                               .s3 = &change);
 }

@@ -29,7 +29,7 @@ int s3_inspect(const struct tree_call *call,
     if (rc == 0 && (*ret_reply)->info[0]->error != 0) {
         rc = -(*ret_reply)->info[0]->error;
         errmsg_set(msg, "cannot read inode %" PRIu64 ": %s", ino, err_text(rc));
-        gabion__inspect_reply__free_unpacked(*ret_reply, NULL);
+        gabion__inspect_reply__free_unpacked(*ret_reply, nullptr);
     }
     return rc;
 }
@@ -44,7 +44,7 @@ int s3_master_read(const struct tree_call *call,
     /* Nodes leave the secret out of their replies to clients. */
     if (rc == 0 && reply->info[0]->attr->has_annotation &&
         reply->info[0]->annotation.len == 0) {
-        protobuf_c_message_free_unpacked(&reply->base, NULL);
+        protobuf_c_message_free_unpacked(&reply->base, nullptr);
         rc = -EACCES;
     }
     if (rc == -EACCES) {
@@ -64,7 +64,7 @@ int s3_master_read(const struct tree_call *call,
         errmsg_set(msg, "the cluster has no master secret for S3 users");
         rc = -ENOKEY;
     }
-    protobuf_c_message_free_unpacked(&reply->base, NULL);
+    protobuf_c_message_free_unpacked(&reply->base, nullptr);
     return rc;
 }
 
@@ -87,7 +87,7 @@ static int create_master(const struct tree_call *call, struct errmsg *msg)
     if (rc == 0) {
         rc = bulk_annotate(&queue, &(Gabion__InodeInfo){ .attr = &root },
                            (ProtobufCBinaryData){ sizeof master, master.bytes },
-                           NULL, 0);
+                           nullptr, 0);
     }
     rc = light_client_end(&light, &queue, rc, "store the master secret");
     light_client_close(&light);

@@ -27,12 +27,12 @@ static int assess(const Gabion__ListSnapshotsReply *list,
     if (rc == 0) {
         rc = snapshot_series_init(&later, list, schedule, list->now_ms, end_ms);
     }
-    if (rc == 0 && old != NULL) {
+    if (rc == 0 && old != nullptr) {
         rc = snapshot_series_init(&unchanged, list, old, list->now_ms, end_ms);
     }
     for (size_t i = 0; rc == 0 && i < now.n; i++) {
         if (!now.keeps[i] ||
-            (!later.keeps[i] && (old == NULL || unchanged.keeps[i]))) {
+            (!later.keeps[i] && (old == nullptr || unchanged.keeps[i]))) {
             loss->newest_ms = now.snapshots[i]->created_ms;
             loss->oldest_ms =
                 loss->n++ == 0 ? loss->newest_ms : loss->oldest_ms;
@@ -66,7 +66,7 @@ static int confirm_loss(const struct tree_call *call,
                loss.n, loss.n == 1 ? "" : "s",
                snapshot_time_text(loss.oldest_ms).text,
                snapshot_time_text(loss.newest_ms).text);
-    return consent_ask(warning.text, tree_call_option(call, "yes") != NULL,
+    return consent_ask(warning.text, tree_call_option(call, "yes") != nullptr,
                        msg);
 }
 
@@ -79,7 +79,7 @@ static const Gabion__SnapshotSchedule *find_schedule(
             return schedules->schedule[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static void warn_of_limit(const Gabion__ListSnapshotsReply *list,
@@ -98,7 +98,7 @@ static void warn_of_limit(const Gabion__ListSnapshotsReply *list,
 
         n += !list->snapshot[i]->is_scheduled ||
              (owner != schedule->directory &&
-              find_schedule(schedules, owner) == NULL);
+              find_schedule(schedules, owner) == nullptr);
     }
     if (n > SNAPSHOTS_MAX) {
         (void)fprintf(stderr,
@@ -115,7 +115,7 @@ int snapshot_confirm_schedule(const struct tree_call *call,
 {
     const struct snapshot_client client = { .rpc = call->rpc,
                                             .map = call->map };
-    Gabion__ListSnapshotsReply *list = NULL, *schedules = NULL;
+    Gabion__ListSnapshotsReply *list = nullptr, *schedules = nullptr;
     int rc = snapshot_client_list(&client, false, &list, msg);
 
     if (rc == 0) {
@@ -153,5 +153,6 @@ int snapshot_confirm_scope(const struct tree_call *call,
         (void)fprintf(stderr, "gabion: note: %s\n", text.text);
         return 0;
     }
-    return consent_ask(text.text, tree_call_option(call, "yes") != NULL, msg);
+    return consent_ask(text.text, tree_call_option(call, "yes") != nullptr,
+                       msg);
 }

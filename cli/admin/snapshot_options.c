@@ -29,7 +29,7 @@ int snapshot_option_seconds(const struct tree_call *call,
 {
     const char *text = tree_call_option(call, name);
 
-    if (text != NULL && config_parse_seconds(text, 1, max_s, seconds) != 0) {
+    if (text != nullptr && config_parse_seconds(text, 1, max_s, seconds) != 0) {
         errmsg_set(msg,
                    "invalid --%s '%s': expected a time from 1s to %s, such as "
                    "5m or 30d",
@@ -48,7 +48,7 @@ int snapshot_parse_schedule(const struct tree_call *call,
         const char *text = tree_call_option(call, count_names[i]);
         uint64_t count = 0;
 
-        if (text != NULL &&
+        if (text != nullptr &&
             config_parse_uint(text, 0, SNAPSHOTS_PER_SCHEDULE_MAX - 1,
                               &count) != 0) {
             errmsg_set(msg,

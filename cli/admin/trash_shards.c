@@ -52,7 +52,7 @@ static int change_shard(struct trash_view *view,
                         uint32_t shard,
                         Gabion__ChangeTrash *change)
 {
-    return CALL_TRASH(to_trash(view, shard), NULL, .change = change);
+    return CALL_TRASH(to_trash(view, shard), nullptr, .change = change);
 }
 
 int trash_view_change(struct trash_view *view, Gabion__ChangeTrash *change)
@@ -60,11 +60,11 @@ int trash_view_change(struct trash_view *view, Gabion__ChangeTrash *change)
     const struct cluster_map *map = view->client.map;
     int rc = 0;
 
-    if (change->undo != NULL) {
+    if (change->undo != nullptr) {
         return change_shard(view, 0, change);
     }
-    if (change->rule != NULL) {
-        return CALL_TRASH(trash_view_to_inode(view, change->rule->ino), NULL,
+    if (change->rule != nullptr) {
+        return CALL_TRASH(trash_view_to_inode(view, change->rule->ino), nullptr,
                           .change = change);
     }
     for (uint32_t shard = 0; rc == 0 && shard < map->n_shards; shard++) {
@@ -131,7 +131,7 @@ static int pass_page(const Gabion__ReadTrashReply *page,
     for (size_t i = 0; i < page->n_entry; i++) {
         const Gabion__TrashEntry *entry = page->entry[i];
 
-        if (entry->attr == NULL || !trash_key_is_valid(&entry->key)) {
+        if (entry->attr == nullptr || !trash_key_is_valid(&entry->key)) {
             return -EPROTO;
         }
         request->after_ino = entry->ino;
@@ -156,7 +156,7 @@ static int query_shards(struct trash_view *view,
     int rc = 0;
 
     while (rc == 0 && request.shard < map->n_shards) {
-        Gabion__ReadTrashReply *page = NULL;
+        Gabion__ReadTrashReply *page = nullptr;
 
         rc = ARRAY_GROW(&pages->pages, pages->n);
         if (rc == 0) {
@@ -175,7 +175,8 @@ static int query_shards(struct trash_view *view,
 static void drop_pages(struct trash_pages *pages, size_t n_kept)
 {
     while (pages->n > n_kept) {
-        gabion__read_trash_reply__free_unpacked(pages->pages[--pages->n], NULL);
+        gabion__read_trash_reply__free_unpacked(pages->pages[--pages->n],
+                                                nullptr);
     }
 }
 
@@ -209,14 +210,14 @@ void trash_pages_close(struct trash_pages *pages)
 {
     drop_pages(pages, 0);
     free(pages->pages);
-    *pages = (struct trash_pages){ NULL, 0 };
+    *pages = (struct trash_pages){ nullptr, 0 };
 }
 
 /* ------------------------------------------------------------------- rules */
 
 int trash_find_any_rule(struct trash_view *view, bool *ret_has)
 {
-    struct trash_pages rules = { NULL, 0 };
+    struct trash_pages rules = { nullptr, 0 };
     int rc = trash_view_read(view, true, &rules);
 
     *ret_has = false;

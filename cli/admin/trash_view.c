@@ -65,11 +65,11 @@ static int note_name(struct trash_view *view,
 {
     struct directory *directory;
 
-    if (find_directory(view, ino) != NULL) {
+    if (find_directory(view, ino) != nullptr) {
         return 0;
     }
     directory = calloc(1, sizeof *directory + name.len + 1);
-    if (directory == NULL) {
+    if (directory == nullptr) {
         return -ENOMEM;
     }
     directory->parent = parent;
@@ -112,7 +112,7 @@ static int prepend(char **path, const char *name, size_t size)
     char *longer;
 
     if (asprintf(&longer, "/%.*s%s", (int)size, name,
-                 *path != NULL ? *path : "") < 0) {
+                 *path != nullptr ? *path : "") < 0) {
         return -ENOMEM;
     }
     free(*path);
@@ -130,7 +130,7 @@ static int find_path(struct trash_view *view, struct trash_item *item)
     while (rc == 0 && ino != view->own.ino) {
         const struct directory *directory = find_directory(view, ino);
 
-        if (directory == NULL) {
+        if (directory == nullptr) {
             rc = name_directory(view, ino);
         } else if (depth++ > view->directories.n_entries) {
             rc = -EAGAIN;
@@ -274,7 +274,7 @@ static int descend(struct walk *walk)
     struct level level = walk->next;
     int rc = 0;
 
-    walk->next = (struct level){ NULL, 0 };
+    walk->next = (struct level){ nullptr, 0 };
     SORT(level.stops, level.n, by_ino);
     for (size_t i = 0; rc == 0 && i < level.n; i += TRASH_PAGE_MAX) {
         rc = read_removed(walk, level.stops + i,
@@ -378,7 +378,7 @@ static void unload(struct trash_view *view)
         free(view->items[i].path);
     }
     free(view->items);
-    view->items = NULL;
+    view->items = nullptr;
     view->n_items = 0;
     HASH_TABLE_FOR_EACH (link, &view->directories) {
         free(HASH_ENTRY(link, struct directory, link));
@@ -443,7 +443,7 @@ static int parse_age(const struct trash_view *view,
     const char *text = tree_call_option(view->call, option);
     int64_t age_ms;
 
-    if (text == NULL) {
+    if (text == nullptr) {
         return 0;
     }
     if (config_parse_duration(text, &age_ms) != 0) {
@@ -501,9 +501,10 @@ int trash_view_open(struct trash_view *view,
     }
     rc = flush_mounts(call, msg);
     if (rc == 0) {
-        rc = tree_path_find_listed(
-            call->rpc, call->map,
-            call->n_operands > 0 ? call->operands[0] : NULL, &view->top, msg);
+        rc = tree_path_find_listed(call->rpc, call->map,
+                                   call->n_operands > 0 ? call->operands[0]
+                                                        : nullptr,
+                                   &view->top, msg);
     }
     if (rc == 0) {
         msg->text[0] = '\0';
@@ -516,7 +517,7 @@ int trash_view_use_expiry(struct trash_view *view)
     const struct tree_call *call = view->call;
     int64_t expiry_ns;
 
-    if (tree_call_option(call, "before") == NULL) {
+    if (tree_call_option(call, "before") == nullptr) {
         return 0;
     }
     if (cluster_time_expiry(call->rpc, call->map, &expiry_ns, view->msg) != 0) {

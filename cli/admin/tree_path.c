@@ -74,9 +74,9 @@ struct tree_top tree_path_top(struct rpc_client *rpc,
     const struct cluster_client_entry *client =
         rpc_client_role(rpc, &role) && role.kind == ROLE_CLIENT
             ? cluster_map_client(map, role.id)
-            : NULL;
+            : nullptr;
 
-    return client != NULL && client->confines.number != 0 &&
+    return client != nullptr && client->confines.number != 0 &&
                    client->confines.path[0] != '\0'
                ? (struct tree_top){ client->confines.path,
                                     client->confines.root }
@@ -121,9 +121,9 @@ static bool is_other_cluster(const struct light_client *light,
 {
     struct cluster_query query = { .cluster = light->map->id,
                                    .deadline_ms = clock_mono_ms() + SOURCE_MS };
-    struct cluster_map *map = NULL;
+    struct cluster_map *map = nullptr;
     struct errmsg ignored;
-    char **seeds = NULL;
+    char **seeds = nullptr;
     int rc = config_parse_addresses(hosts, &seeds, &query.n_seeds, &ignored);
     bool is_listed = false;
 
@@ -202,7 +202,7 @@ int tree_path_find_listed(struct rpc_client *rpc,
     const struct tree_top top = tree_path_top(rpc, map);
     struct light_client light = { .rpc = rpc, .map = map, .msg = msg };
 
-    return operand != NULL
+    return operand != nullptr
                ? find(rpc, map, operand, true, ret_path, msg)
                : descend_from(&light, top.ino, strlen(top.path),
                               top.path[0] != '\0' ? top.path : "/", ret_path);
@@ -288,7 +288,7 @@ int tree_path_of(struct rpc_client *rpc,
     struct light_client light = { .rpc = rpc, .map = map, .msg = msg };
     const struct tree_top top = tree_path_top(rpc, map);
     const char *top_path = top.path[0] != '\0' ? top.path : "/";
-    bool has_hint = hint != NULL && directory != top.ino &&
+    bool has_hint = hint != nullptr && directory != top.ino &&
                     (top.path[0] == '\0' || path_is_within(hint, top.path));
     struct naming naming = { directory, ret_path };
     struct tree_path found;

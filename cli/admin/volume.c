@@ -23,7 +23,7 @@ const struct cluster_restrictions *volume_find(const struct cluster_map *map,
             return realm;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 bool volume_is_root(const struct cluster_map *map, uint64_t directory)
@@ -32,7 +32,7 @@ bool volume_is_root(const struct cluster_map *map, uint64_t directory)
         volume_find(map, ino_realm(directory));
 
     return directory == FILESYSTEM_ROOT ||
-           (realm != NULL && realm->root == directory);
+           (realm != nullptr && realm->root == directory);
 }
 
 /* Create an ordinary directory, unless that has been done concurrently. */
@@ -67,10 +67,10 @@ int volume_create_root(struct rpc_client *rpc,
     char *rest = copy.path + copy.directory_length + 1;
     int rc = 0;
 
-    while (rc == 0 && rest != NULL) {
+    while (rc == 0 && rest != nullptr) {
         const struct fs_name name = { copy.directory, strsep(&rest, "/") };
 
-        rc = rest != NULL
+        rc = rest != nullptr
                  ? create_ancestor(&light, name, &copy.directory)
                  : light_client_mkdir(&light, name, realm, owner, &path->ino);
     }
@@ -101,7 +101,7 @@ int volume_register(const struct tree_call *call,
     if (rc == 0) {
         rc = client_change(call->rpc, call->map, client, &confines, msg);
     }
-    if (client_remove(call->rpc, call->map, client.name, NULL) != 0) {
+    if (client_remove(call->rpc, call->map, client.name, nullptr) != 0) {
         (void)fprintf(stderr,
                       "gabion: to clean up, run: gabion client remove %s\n",
                       client.name);
@@ -147,7 +147,7 @@ int volume_replace_root(const struct tree_call *call,
     gabion__confines__init(&confines);
     confines.root = root;
     return client_change(call->rpc, call->map, (struct role){ .id = old },
-                         &confines, NULL);
+                         &confines, nullptr);
 }
 
 void volume_remove_leftovers(const struct tree_call *call, const char *top)
@@ -159,7 +159,7 @@ void volume_remove_leftovers(const struct tree_call *call, const char *top)
         cluster_reuse_name_volume(client->id, name);
         if (!client->is_removed && strcmp(client->name, name) == 0 &&
             path_is_within(client->confines.path, top)) {
-            (void)client_remove(call->rpc, call->map, name, NULL);
+            (void)client_remove(call->rpc, call->map, name, nullptr);
         }
     }
 }

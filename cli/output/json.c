@@ -22,8 +22,8 @@ json_t *json_text(const char *text)
     size_t size = 0;
     json_t *value;
 
-    if (marked == NULL) {
-        return NULL;
+    if (marked == nullptr) {
+        return nullptr;
     }
     while (*c != '\0') {
         size_t length = utf8_char_size((const char *)c);
@@ -51,7 +51,7 @@ void json_put(json_t **object, const char *key, json_t *value)
 {
     if (json_object_set_new(*object, key, value) != 0) {
         json_decref(*object);
-        *object = NULL;
+        *object = nullptr;
     }
 }
 
@@ -59,7 +59,7 @@ void json_append(json_t **array, json_t *value)
 {
     if (json_array_append_new(*array, value) != 0) {
         json_decref(*array);
-        *array = NULL;
+        *array = nullptr;
     }
 }
 
@@ -85,12 +85,12 @@ static const char *print_next(const char *text, FILE *file)
 char *json_format(json_t *value)
 {
     char *marked = json_dumps(value, JSON_COMPACT);
-    char *text = NULL;
+    char *text = nullptr;
     size_t size;
-    FILE *file = marked != NULL ? open_memstream(&text, &size) : NULL;
+    FILE *file = marked != nullptr ? open_memstream(&text, &size) : nullptr;
 
     json_decref(value);
-    if (file != NULL) {
+    if (file != nullptr) {
         bool has_failed;
 
         for (const char *rest = marked; *rest != '\0';) {
@@ -99,7 +99,7 @@ char *json_format(json_t *value)
         has_failed = ferror(file) != 0;
         if (fclose(file) != 0 || has_failed) {
             free(text);
-            text = NULL;
+            text = nullptr;
         }
     }
     free(marked);
@@ -110,7 +110,7 @@ void json_print(json_t *value, FILE *file)
 {
     char *text = json_format(value);
 
-    if (text == NULL) {
+    if (text == nullptr) {
         (void)fputs("gabion: out of memory\n", stderr);
         _Exit(2);
     }

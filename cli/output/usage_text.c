@@ -14,8 +14,8 @@
 struct usage_name usage_owner_name(Gabion__QuotaKind kind, uint32_t id)
 {
     char buffer[ENTRY_SIZE];
-    struct passwd user, *found_user = NULL;
-    struct group group, *found_group = NULL;
+    struct passwd user, *found_user = nullptr;
+    struct group group, *found_group = nullptr;
     struct usage_name name;
 
     if (kind == GABION__QUOTA_KIND__QUOTA_USER) {
@@ -23,10 +23,10 @@ struct usage_name usage_owner_name(Gabion__QuotaKind kind, uint32_t id)
     } else {
         (void)getgrgid_r(id, &group, buffer, sizeof buffer, &found_group);
     }
-    if (found_user != NULL || found_group != NULL) {
+    if (found_user != nullptr || found_group != nullptr) {
         (void)snprintf(name.text, sizeof name.text, "%s",
-                       found_user != NULL ? found_user->pw_name
-                                          : found_group->gr_name);
+                       found_user != nullptr ? found_user->pw_name
+                                             : found_group->gr_name);
     } else {
         (void)snprintf(name.text, sizeof name.text, "%" PRIu32, id);
     }
@@ -39,8 +39,8 @@ int usage_parse_owner(Gabion__QuotaKind kind,
                       struct errmsg *msg)
 {
     char buffer[ENTRY_SIZE];
-    struct passwd user, *found_user = NULL;
-    struct group group, *found_group = NULL;
+    struct passwd user, *found_user = nullptr;
+    struct group group, *found_group = nullptr;
 
     if (config_parse_uint(text, 0, UINT32_MAX - 1, ret_id) == 0) {
         return 0;
@@ -50,12 +50,12 @@ int usage_parse_owner(Gabion__QuotaKind kind,
     } else {
         (void)getgrnam_r(text, &group, buffer, sizeof buffer, &found_group);
     }
-    if (found_user == NULL && found_group == NULL) {
+    if (found_user == nullptr && found_group == nullptr) {
         errmsg_set(msg, "this machine has no %s '%s': give a name or a number",
                    quota_kind_name(kind), text);
         return -EINVAL;
     }
-    *ret_id = found_user != NULL ? found_user->pw_uid : found_group->gr_gid;
+    *ret_id = found_user != nullptr ? found_user->pw_uid : found_group->gr_gid;
     return 0;
 }
 

@@ -40,7 +40,7 @@ size_t history_name_first_length(const char *code)
     size_t length = strlen(code);
 
     if (length <= HISTORY_NAME_PIECE ||
-        memchr(code, KEY_END, HISTORY_NAME_PIECE) != NULL) {
+        memchr(code, KEY_END, HISTORY_NAME_PIECE) != nullptr) {
         return length;
     }
     return HISTORY_NAME_PIECE;
@@ -66,7 +66,7 @@ bool history_name_may_be_entry(const char *name)
 {
     const char *end = strrchr(name, KEY_END);
 
-    return end != NULL && strlen(end + 1) == HISTORY_POSITION_DIGITS &&
+    return end != nullptr && strlen(end + 1) == HISTORY_POSITION_DIGITS &&
            strspn(end + 1, "0123456789abcdef") == HISTORY_POSITION_DIGITS;
 }
 
@@ -78,7 +78,7 @@ bool history_name_parse(const char *code,
     char canonical[HISTORY_NAME_SIZE];
     size_t length = 0;
 
-    if (end == NULL) {
+    if (end == nullptr) {
         return false;
     }
     for (const char *c = code; c < end && length < HISTORY_KEY_SIZE_MAX; c++) {
@@ -92,7 +92,7 @@ bool history_name_parse(const char *code,
         }
     }
     ret_key[length] = '\0';
-    *ret_position = ~(uint64_t)strtoull(end + 1, NULL, 16);
+    *ret_position = ~(uint64_t)strtoull(end + 1, nullptr, 16);
     history_name_code(ret_key, *ret_position, canonical);
     return length > 0 && strcmp(code, canonical) == 0;
 }

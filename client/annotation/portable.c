@@ -34,7 +34,7 @@ static Gabion__S3__Annotation *unpack(struct arena *arena,
 
 static bool is_known(const Gabion__S3__Annotation *annotation)
 {
-    return annotation != NULL && annotation->format == ANNOTATION_FORMAT;
+    return annotation != nullptr && annotation->format == ANNOTATION_FORMAT;
 }
 
 /* --------------------------------------------------------------- verifying */
@@ -112,7 +112,7 @@ static int digest_sample(struct pass *pass, uint8_t *ret_md5)
 
 static bool has_md5(const Gabion__S3__Content *content)
 {
-    return content != NULL && content->md5.len == DIGEST_MD5_SIZE;
+    return content != nullptr && content->md5.len == DIGEST_MD5_SIZE;
 }
 
 /* Compute the kind of MD5 that `content` has, or else that of a sample. */
@@ -123,7 +123,8 @@ static int digest_file(struct pass *pass,
     int rc;
 
     pass->buffer = malloc(READ_SIZE);
-    rc = pass->buffer != NULL ? digest_new(DIGEST_MD5, &pass->part) : -ENOMEM;
+    rc =
+        pass->buffer != nullptr ? digest_new(DIGEST_MD5, &pass->part) : -ENOMEM;
     if (rc == 0) {
         rc = digest_new(DIGEST_MD5, &pass->parts);
     }
@@ -171,7 +172,7 @@ static int encode(struct arena *arena,
     uint8_t *message = arena_alloc(arena, length);
     uint8_t *value = malloc(sizeof header + length);
     uint32_t stored_length = 0;
-    int rc = value != NULL ? 0 : -ENOMEM;
+    int rc = value != nullptr ? 0 : -ENOMEM;
 
     if (rc == 0) {
         (void)gabion__s3__portable__pack(portable, message);
@@ -207,31 +208,31 @@ static int export_inode(struct arena *arena,
     if (!is_known(portable.annotation)) {
         return -ENODATA;
     }
-    portable.annotation->file_md5 = NULL;
+    portable.annotation->file_md5 = nullptr;
     portable.is_directory = inode->is_directory;
     portable.is_encrypted = inode->is_encrypted;
-    record = inode->is_directory ? NULL : portable.annotation->object;
-    if (record != NULL) {
+    record = inode->is_directory ? nullptr : portable.annotation->object;
+    if (record != nullptr) {
         record_renew(record, inode->bytes);
         record->content_version = 0; /* so that a copy has the same value */
         portable.size = inode->size;
     }
-    if (record != NULL && inode->size > 0 && !has_md5(record->content)) {
-        rc = digest_file(pass, NULL, md5);
+    if (record != nullptr && inode->size > 0 && !has_md5(record->content)) {
+        rc = digest_file(pass, nullptr, md5);
         if (rc != 0) {
             return rc;
         }
         portable.sample_md5 = (ProtobufCBinaryData){ sizeof md5, md5 };
     }
     rc = encode(arena, &portable, ret_value);
-    if (rc != 0 || ret_value->len <= PORTABLE_SIZE_WANTED || record == NULL ||
-        record->content == NULL) {
+    if (rc != 0 || ret_value->len <= PORTABLE_SIZE_WANTED ||
+        record == nullptr || record->content == nullptr) {
         return rc;
     }
     free(ret_value->data);
     *ret_value = (ProtobufCBinaryData){ 0 };
     record->content->part_checksums.len = 0;
-    if (record->content->extended_checksum != NULL) {
+    if (record->content->extended_checksum != nullptr) {
         record->content->extended_checksum->part_checksums.len = 0;
     }
     return encode(arena, &portable, ret_value);
@@ -307,7 +308,7 @@ static int decode(struct arena *arena,
     }
     *ret_portable = arena_unpack(arena, &gabion__s3__portable__descriptor,
                                  message.data, message.len);
-    if (*ret_portable == NULL || !is_known((*ret_portable)->annotation)) {
+    if (*ret_portable == nullptr || !is_known((*ret_portable)->annotation)) {
         return -EINVAL;
     }
     return 0;
@@ -319,9 +320,9 @@ static void keep_settings(Gabion__S3__Annotation *annotation,
 {
     Gabion__S3__Bucket *bucket = annotation->bucket;
 
-    if (bucket == NULL) {
+    if (bucket == nullptr) {
         annotation->bucket = old;
-    } else if (old != NULL &&
+    } else if (old != nullptr &&
                old->versioning != GABION__S3__BUCKET__VERSIONING__UNVERSIONED) {
         bucket->versioning = old->versioning;
         bucket->object_lock = old->object_lock;
@@ -344,10 +345,10 @@ static int adapt(struct arena *arena,
     if (inode->is_directory) {
         const Gabion__S3__Annotation *old = unpack(arena, inode->annotation);
 
-        keep_settings(annotation, old != NULL ? old->bucket : NULL);
+        keep_settings(annotation, old != nullptr ? old->bucket : nullptr);
         return 0;
     }
-    if (!inode->is_directory && annotation->object != NULL) {
+    if (!inode->is_directory && annotation->object != nullptr) {
         rc = verify(pass, portable);
         annotation->object->content_version =
             rc == 0 ? inode->bytes.content_version : RECORD_NEVER_INTACT;
@@ -376,7 +377,7 @@ int portable_import(const struct portable_inode *inode,
     if (rc == 0) {
         bytes->data = malloc(
             gabion__s3__annotation__get_packed_size(portable->annotation));
-        rc = bytes->data != NULL ? 0 : -ENOMEM;
+        rc = bytes->data != nullptr ? 0 : -ENOMEM;
     }
     if (rc == 0) {
         bytes->len =
@@ -395,25 +396,25 @@ int portable_clone(const struct portable_inode *original,
     Gabion__S3__Annotation *annotation = unpack(&arena, original->annotation);
     bool is_adapted =
         is_known(annotation) && !original->is_directory &&
-        (annotation->object != NULL || annotation->file_md5 != NULL);
+        (annotation->object != nullptr || annotation->file_md5 != nullptr);
 
     ret_bytes->len = original->annotation.len;
-    if (is_adapted && annotation->object != NULL) {
+    if (is_adapted && annotation->object != nullptr) {
         record_renew(annotation->object, original->bytes);
         annotation->object->content_version = content_version;
     } else if (is_adapted) {
         gabion__s3__annotation__init(annotation); /* it had only the MD5 */
     }
     if (is_adapted) {
-        annotation->file_md5 = NULL;
+        annotation->file_md5 = nullptr;
         ret_bytes->len = gabion__s3__annotation__get_packed_size(annotation);
     }
     ret_bytes->data = malloc(ret_bytes->len + 1);
-    if (ret_bytes->data != NULL && is_adapted) {
+    if (ret_bytes->data != nullptr && is_adapted) {
         (void)gabion__s3__annotation__pack(annotation, ret_bytes->data);
-    } else if (ret_bytes->data != NULL && ret_bytes->len > 0) {
+    } else if (ret_bytes->data != nullptr && ret_bytes->len > 0) {
         memcpy(ret_bytes->data, original->annotation.data, ret_bytes->len);
     }
     arena_close(&arena);
-    return ret_bytes->data != NULL ? 0 : -ENOMEM;
+    return ret_bytes->data != nullptr ? 0 : -ENOMEM;
 }

@@ -43,7 +43,7 @@ void record_renew(Gabion__S3__Object *record, struct record_bytes file)
     record->original_version = record_origin(record, file).content_version;
     if (!record_is_intact(record, file.content_version)) {
         record_drop_content_headers(record);
-        record->content = NULL;
+        record->content = nullptr;
         record->version = 0;
         record->key_hash = 0;
         record->is_delete_marker = false;

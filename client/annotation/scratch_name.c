@@ -24,8 +24,8 @@ static bool matches(const char *pattern, const char *name)
 enum scratch_kind scratch_name_kind(const char *path)
 {
     const char *slash = strrchr(path, '/');
-    const char *name = slash != NULL ? slash + 1 : path;
-    bool is_likely = strstr(path, DELAYED) != NULL;
+    const char *name = slash != nullptr ? slash + 1 : path;
+    bool is_likely = strstr(path, DELAYED) != nullptr;
 
     for (size_t i = 0; !is_likely && i < sizeof patterns / sizeof *patterns;
          i++) {

@@ -39,7 +39,7 @@ struct version_permissions version_gate_pass(const struct version_gate *gate,
         copy.acl = arena_alloc(arena, ACL_READERS_SIZE);
         copy.acl_size = acl_for_readers(file.mode, uid, gid, copy.acl);
     }
-    if (admission != NULL) {
+    if (admission != nullptr) {
         admission->mode &= ~file.mode | copy.mode;
     }
     return copy;

@@ -23,14 +23,14 @@ static inline const char *options_request_find(const char *reply,
         line += strcspn(line, "\n");
         line += *line != '\0';
     }
-    return NULL;
+    return nullptr;
 }
 
 static inline bool options_request_is_set(const char *reply, const char *name)
 {
     const char *value = options_request_find(reply, name);
 
-    return value != NULL && *value == '1';
+    return value != nullptr && *value == '1';
 }
 
 /* Whether the reply has the option, with exactly this value. */
@@ -40,6 +40,6 @@ static inline bool options_request_is(const char *reply,
 {
     const char *value = options_request_find(reply, name);
 
-    return value != NULL && strcspn(value, "\n") == strlen(expected) &&
+    return value != nullptr && strcspn(value, "\n") == strlen(expected) &&
            strncmp(value, expected, strlen(expected)) == 0;
 }

@@ -135,16 +135,16 @@ int bulk_get_xattr(struct meta_client *meta,
                    const char *name,
                    ProtobufCBinaryData *ret_value)
 {
-    Gabion__GetXattrReply *reply = NULL;
+    Gabion__GetXattrReply *reply = nullptr;
     int rc =
         CALL_GET_XATTR(meta_to_inode(meta, ino), &reply, .snapshot = snapshot,
                        .ino = ino, .name = wire_text(name));
 
-    if (rc == 0 && ret_value != NULL) {
+    if (rc == 0 && ret_value != nullptr) {
         *ret_value = reply->value;
         reply->value = (ProtobufCBinaryData){ 0 };
     }
-    gabion__get_xattr_reply__free_unpacked(reply, NULL);
+    gabion__get_xattr_reply__free_unpacked(reply, nullptr);
     return rc;
 }
 
@@ -159,12 +159,12 @@ int bulk_is_in_trash(struct meta_client *meta,
                      uint64_t ino,
                      bool *ret_is_in_trash)
 {
-    Gabion__ReadTrashReply *reply = NULL;
+    Gabion__ReadTrashReply *reply = nullptr;
     int rc =
         CALL_READ_TRASH(meta_to_inode(meta, ino), &reply, .after_ino = ino);
 
     *ret_is_in_trash =
         rc == 0 && reply->n_entry > 0 && reply->entry[0]->ino == ino;
-    gabion__read_trash_reply__free_unpacked(reply, NULL);
+    gabion__read_trash_reply__free_unpacked(reply, nullptr);
     return rc;
 }

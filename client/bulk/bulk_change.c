@@ -147,7 +147,7 @@ int bulk_annotate(struct op_queue *queue,
     body.ino = live->attr->ino;
     body.expected = live->annotation;
     body.annotation = annotation;
-    if (attr != NULL) {
+    if (attr != nullptr) {
         set = encode_attr(body.ino, attr);
         body.set = &set;
     }
@@ -208,7 +208,7 @@ int bulk_clone(struct op_queue *queue,
                struct bulk_clone *range)
 {
     Gabion__Clone body = GABION__CLONE__INIT;
-    struct borrow *borrow = NULL;
+    struct borrow *borrow = nullptr;
     int rc;
 
     body.source = range->source;
@@ -265,7 +265,7 @@ int bulk_create(struct op_queue *queue,
     body.parent = name.parent;
     body.name = wire_text(name.name);
     body.mode = inode->type | (S_ISLNK(inode->type) ? 0777 : 0700);
-    if (inode->owner != NULL) {
+    if (inode->owner != nullptr) {
         body.mode = inode->type | inode->owner->mode;
         body.uid = inode->owner->uid;
         body.gid = inode->owner->gid;
@@ -357,7 +357,7 @@ int bulk_remove(struct op_queue *queue,
     body.name = wire_text(name.name);
     body.directory = (flags & BULK_DIRECTORY) != 0;
     body.series_ns = queue->series;
-    body.condition = ino != 0 ? &condition : NULL;
+    body.condition = ino != 0 ? &condition : nullptr;
     return add(queue, name.parent, &body.base, flags);
 }
 
@@ -371,7 +371,8 @@ int bulk_draft_create(struct op_queue *queue,
                            &draft->ino);
 
     if (rc == 0) {
-        rc = inode_hold(queue->client->inodes, draft->ino, NULL, &draft->hold);
+        rc = inode_hold(queue->client->inodes, draft->ino, nullptr,
+                        &draft->hold);
     }
     body.ino = draft->ino;
     body.policy = policy;
@@ -380,7 +381,7 @@ int bulk_draft_create(struct op_queue *queue,
 
 void bulk_draft_close(struct bulk_draft *draft)
 {
-    if (draft->hold != NULL) {
+    if (draft->hold != nullptr) {
         inode_close(draft->hold);
     }
 }
@@ -391,7 +392,7 @@ int bulk_publish(struct op_queue *queue,
     Gabion__Publish body = GABION__PUBLISH__INIT;
     Gabion__Condition condition = refers_to(publication->occupant);
 
-    body.source = publication->properties != NULL
+    body.source = publication->properties != nullptr
                       ? GABION__PUBLISH_SOURCE__PUBLISH_DRAFT
                       : GABION__PUBLISH_SOURCE__PUBLISH_LINKED;
     body.properties = publication->properties;

@@ -56,14 +56,14 @@ struct file *bulk_file_reopen(struct client *client, uint64_t ino)
 {
     struct file *file = file_find(client->files, ino);
 
-    assert(file != NULL);
+    assert(file != nullptr);
     file_add_writer(file);
     return file;
 }
 
 void bulk_file_close(struct file *file)
 {
-    if (file != NULL) {
+    if (file != nullptr) {
         (void)file_remove_writer(file, 0);
         file_put(file);
     }
@@ -116,14 +116,14 @@ static int open_source(struct client *client,
     if (rc == 0) {
         reading->node = entry.ino;
         rc = fs_snapshot_open(client, entry.ino, &file);
-        reading->file = rc == 0 ? file : NULL;
+        reading->file = rc == 0 ? file : nullptr;
     }
     return rc;
 }
 
 static void close_source(struct client *client, const struct reading *reading)
 {
-    if (reading->file != NULL) {
+    if (reading->file != nullptr) {
         file_put(reading->file);
     }
     if (reading->node != 0) {
@@ -139,7 +139,7 @@ static int copy_bytes(const struct client *client,
     uint8_t *bytes = malloc(PIECE_SIZE);
     uint64_t offset = 0;
     uint64_t end = 0;
-    int rc = bytes != NULL ? 0 : -ENOMEM;
+    int rc = bytes != nullptr ? 0 : -ENOMEM;
 
     while (rc == 0) {
         size_t length = 0;
@@ -284,7 +284,7 @@ bool bulk_has_same_bytes(struct client *client,
     struct reading files[2] = { 0 };
     uint8_t *bytes = malloc(2 * PIECE_SIZE);
     uint64_t offset = 0;
-    int rc = bytes != NULL ? open_source(client, a, &files[0]) : -ENOMEM;
+    int rc = bytes != nullptr ? open_source(client, a, &files[0]) : -ENOMEM;
 
     if (rc == 0) {
         rc = open_source(client, b, &files[1]);

@@ -35,7 +35,7 @@ static int add_page(struct fetch *fetch, Gabion__ChangesReply *page)
     int rc = 0;
 
     for (size_t i = 0; rc == 0 && i < page->n_entry; i++) {
-        rc = validate_name(&page->entry[i]->name, NULL) == 0 ? 0 : -EPROTO;
+        rc = validate_name(&page->entry[i]->name, nullptr) == 0 ? 0 : -EPROTO;
     }
     LOCK_GUARD(&fetch->lock);
     if (rc == 0) {
@@ -44,7 +44,7 @@ static int add_page(struct fetch *fetch, Gabion__ChangesReply *page)
     if (rc == 0) {
         changes->pages[changes->n_pages++] = page;
     } else {
-        gabion__changes_reply__free_unpacked(page, NULL);
+        gabion__changes_reply__free_unpacked(page, nullptr);
     }
     return rc;
 }
@@ -74,7 +74,7 @@ static int fetch_shard(void *context, size_t shard)
             return rc;
         }
         request.cursor = page->next;
-    } while (request.cursor != NULL);
+    } while (request.cursor != nullptr);
     return 0;
 }
 
@@ -115,7 +115,7 @@ int changes_fetch(struct meta_client *meta,
 void changes_clear(struct changes *changes)
 {
     for (size_t i = 0; i < changes->n_pages; i++) {
-        gabion__changes_reply__free_unpacked(changes->pages[i], NULL);
+        gabion__changes_reply__free_unpacked(changes->pages[i], nullptr);
     }
     free(changes->pages);
     *changes = (struct changes){ 0 };
@@ -161,7 +161,7 @@ int changes_visit_ranges(struct meta_client *meta,
         if (rc == 0) {
             rc = visit_page(page, request.offset, visit, context);
             request.offset = page->next;
-            gabion__changed_ranges_reply__free_unpacked(page, NULL);
+            gabion__changed_ranges_reply__free_unpacked(page, nullptr);
         }
     } while (rc == 0 && request.offset != 0);
     return rc;

@@ -26,13 +26,13 @@ static int inspect_some(struct meta_client *meta,
     int rc;
 
     for (size_t i = first; i < end; i++) {
-        if (inspection->infos[i] == NULL &&
+        if (inspection->infos[i] == nullptr &&
             (i == first ||
              meta_client_shard(meta, inspection->inos[i]) == shard)) {
             gabion__inode_query__init(&bodies[i]);
             bodies[i].ino = inspection->inos[i];
             bodies[i].offset = inspection->offsets[i];
-            if (inspection->names[i] != NULL) {
+            if (inspection->names[i] != nullptr) {
                 bodies[i].name = wire_text(inspection->names[i]);
             }
             bodies[i].n_extents = inspection->n_extents;
@@ -46,14 +46,14 @@ static int inspect_some(struct meta_client *meta,
     if (rc != 0) {
         return rc == -ERR_SLOT_MOVED && request.n_query > 1 ? 0 : rc;
     }
-    rc = validate_inspect_reply(&request, reply, NULL) == 0 ? 0 : -EPROTO;
+    rc = validate_inspect_reply(&request, reply, nullptr) == 0 ? 0 : -EPROTO;
     for (size_t i = 0; rc == 0 && i < request.n_query; i++) {
         if (reply->info[i]->error != EAGAIN || request.n_query == 1) {
             inspection->infos[queries[i] - bodies] = reply->info[i];
-            reply->info[i] = NULL;
+            reply->info[i] = nullptr;
         }
     }
-    gabion__inspect_reply__free_unpacked(reply, NULL);
+    gabion__inspect_reply__free_unpacked(reply, nullptr);
     return rc;
 }
 
@@ -70,15 +70,15 @@ static int inspect_root(struct meta_client *meta,
     if (rc != 0) {
         return rc;
     }
-    *ret_info = reply->attr != NULL ? malloc(sizeof **ret_info) : NULL;
-    if (*ret_info != NULL) {
+    *ret_info = reply->attr != nullptr ? malloc(sizeof **ret_info) : nullptr;
+    if (*ret_info != nullptr) {
         gabion__inode_info__init(*ret_info);
         (*ret_info)->attr = reply->attr;
-        reply->attr = NULL;
+        reply->attr = nullptr;
     } else {
-        rc = reply->attr != NULL ? -ENOMEM : -EPROTO;
+        rc = reply->attr != nullptr ? -ENOMEM : -EPROTO;
     }
-    gabion__attr_reply__free_unpacked(reply, NULL);
+    gabion__attr_reply__free_unpacked(reply, nullptr);
     return rc;
 }
 
@@ -88,17 +88,17 @@ int inspect_all(struct meta_client *meta, struct inspection *inspection)
 
     for (size_t i = 0; rc == 0 && i < inspection->n; i++) {
         if (inspection->inos[i] == FILESYSTEM_ROOT &&
-            inspection->snapshot != 0 && inspection->names[i] == NULL &&
-            inspection->infos[i] == NULL) {
+            inspection->snapshot != 0 && inspection->names[i] == nullptr &&
+            inspection->infos[i] == nullptr) {
             rc =
                 inspect_root(meta, inspection->snapshot, &inspection->infos[i]);
         }
     }
     for (size_t i = 0; rc == 0 && i < inspection->n; i++) {
-        if (inspection->infos[i] == NULL) {
+        if (inspection->infos[i] == nullptr) {
             rc = inspect_some(meta, inspection, i, inspection->n);
         }
-        if (rc == 0 && inspection->infos[i] == NULL) {
+        if (rc == 0 && inspection->infos[i] == nullptr) {
             rc = inspect_some(meta, inspection, i, i + 1);
         }
     }
@@ -108,8 +108,8 @@ int inspect_all(struct meta_client *meta, struct inspection *inspection)
 void inspect_clear(struct inspection *inspection)
 {
     for (size_t i = 0; i < inspection->n; i++) {
-        gabion__inode_info__free_unpacked(inspection->infos[i], NULL);
-        inspection->infos[i] = NULL;
+        gabion__inode_info__free_unpacked(inspection->infos[i], nullptr);
+        inspection->infos[i] = nullptr;
     }
 }
 
@@ -125,10 +125,10 @@ static void take_known(struct inspect_reader *reader,
 {
     for (size_t i = 0; i < reply->n_also; i++) {
         for (size_t j = 0; j < reader->inspection->n; j++) {
-            if (reader->known[j] == NULL &&
+            if (reader->known[j] == nullptr &&
                 reader->inspection->inos[j] == reply->also[i]->ino) {
                 reader->known[j] = reply->also[i];
-                reply->also[i] = NULL;
+                reply->also[i] = nullptr;
                 break;
             }
         }
@@ -150,7 +150,7 @@ static int list_xattrs(struct inspect_reader *reader,
     int rc;
 
     for (size_t i = index; i < inspection->n; i++) {
-        if (reader->known[i] == NULL && inspection->infos[i]->error == 0 &&
+        if (reader->known[i] == nullptr && inspection->infos[i]->error == 0 &&
             inspection->infos[i]->attr->has_xattrs &&
             meta_client_shard(reader->meta, inspection->inos[i]) == shard) {
             also[query.n_also++] = inspection->inos[i];
@@ -178,7 +178,7 @@ static int read_xattr(const struct inspect_reader *reader,
 
     if (rc == 0) {
         rc = visit(context, name, reply->value);
-        gabion__get_xattr_reply__free_unpacked(reply, NULL);
+        gabion__get_xattr_reply__free_unpacked(reply, nullptr);
     }
     return rc;
 }
@@ -188,28 +188,28 @@ int inspect_xattrs(struct inspect_reader *reader,
                    inspect_xattr_cb *visit,
                    void *context)
 {
-    Gabion__GetXattrReply *list = NULL;
+    Gabion__GetXattrReply *list = nullptr;
     int rc =
-        reader->known[index] == NULL ? list_xattrs(reader, index, &list) : 0;
+        reader->known[index] == nullptr ? list_xattrs(reader, index, &list) : 0;
     const Gabion__InodeXattrs *known = reader->known[index];
 
-    if (known != NULL) {
+    if (known != nullptr) {
         for (size_t i = 0; rc == 0 && i < known->n_name; i++) {
             rc = visit(context, known->name[i], known->value[i]);
         }
-    } else if (list != NULL) {
+    } else if (list != nullptr) {
         for (size_t i = 0; rc == 0 && i < list->n_name; i++) {
             rc = read_xattr(reader, index, list->name[i], visit, context);
         }
     }
-    gabion__get_xattr_reply__free_unpacked(list, NULL);
+    gabion__get_xattr_reply__free_unpacked(list, nullptr);
     return rc;
 }
 
 void inspect_reader_close(struct inspect_reader *reader)
 {
     for (size_t i = 0; i < INSPECT_QUERIES_MAX; i++) {
-        gabion__inode_xattrs__free_unpacked(reader->known[i], NULL);
-        reader->known[i] = NULL;
+        gabion__inode_xattrs__free_unpacked(reader->known[i], nullptr);
+        reader->known[i] = nullptr;
     }
 }

@@ -34,9 +34,9 @@ static void fetch_map(void *context)
         .cluster = light->map->id,
         .deadline_ms = meta_client_deadline_ms(light->meta),
     };
-    struct cluster_map *map = NULL;
+    struct cluster_map *map = nullptr;
 
-    if (cluster_client_get_map(light->rpc, &query, &map, NULL) == 0 &&
+    if (cluster_client_get_map(light->rpc, &query, &map, nullptr) == 0 &&
         map->version > light->map->version &&
         meta_client_set_map(light->meta, map) == 0) {
         cluster_map_unref(light->newer);
@@ -50,7 +50,8 @@ static int prepare(struct light_client *light)
     const struct meta_client_config config = { .rpc = light->rpc,
                                                .map = light->map,
                                                .timeout_ms = ROUTE_COMMAND_MS };
-    int rc = light->meta != NULL ? 0 : meta_client_new(&config, &light->meta);
+    int rc =
+        light->meta != nullptr ? 0 : meta_client_new(&config, &light->meta);
 
     if (rc == 0) {
         light->meta->fetch_map = fetch_map;
@@ -78,7 +79,7 @@ int light_client_open_feed(struct light_client *light,
         errmsg_set(msg, "%s", err_text(rc));
         return rc;
     }
-    return feed_open(light->meta, NULL, config, ret_feed, msg);
+    return feed_open(light->meta, nullptr, config, ret_feed, msg);
 }
 
 bool light_client_follows(struct light_client *light, int rc)
@@ -138,7 +139,7 @@ static bool has_leader(const struct light_client *light, uint64_t ino)
         TO_LEADER(light->rpc, light->map, .shard = shard_of(light, ino),
                   .timeout_ms = PROBE_MS, .replier = &replier);
 
-    return CALL_LIST_SNAPSHOTS(leader, NULL, .after = INT64_MAX) == 0 ||
+    return CALL_LIST_SNAPSHOTS(leader, nullptr, .after = INT64_MAX) == 0 ||
            replier != 0;
 }
 
@@ -184,7 +185,7 @@ int light_client_look_up(struct light_client *light,
 
     *ret_attr =
         rc == 0 ? attr_copy(reply->attr) : (Gabion__Attr)GABION__ATTR__INIT;
-    gabion__attr_reply__free_unpacked(reply, NULL);
+    gabion__attr_reply__free_unpacked(reply, nullptr);
     return rc == -ENOENT ? 0 : rc;
 }
 
@@ -213,7 +214,7 @@ int light_client_list(struct light_client *light,
             rc = visit(context, directory, page->entry[i]);
         }
         is_end = page->end;
-        gabion__read_dir_reply__free_unpacked(page, NULL);
+        gabion__read_dir_reply__free_unpacked(page, nullptr);
     }
     return rc;
 }
@@ -246,18 +247,18 @@ int light_client_begin(struct light_client *light, struct op_queue *queue)
                                      .is_open = is_open,
                                      .report = report,
                                      .context = client };
-    int rc = client != NULL ? prepare(light) : -ENOMEM;
+    int rc = client != nullptr ? prepare(light) : -ENOMEM;
 
-    assert(queue->client == NULL && queue->series == 0);
+    assert(queue->client == nullptr && queue->series == 0);
     queue->client = client;
     if (rc == 0) {
-        assert(light->meta->attach == NULL); /* one session at a time */
+        assert(light->meta->attach == nullptr); /* one session at a time */
         client->config.whole_files_only = true;
         client->meta = config.meta = light->meta;
         mount_report_init(&client->report, &client->config.description, 0);
         rc = inode_table_new(0, 0, &client->inodes);
     }
-    return rc != 0 ? rc : session_open(&config, &client->session, NULL);
+    return rc != 0 ? rc : session_open(&config, &client->session, nullptr);
 }
 
 int light_client_end(struct light_client *light,
@@ -268,12 +269,12 @@ int light_client_end(struct light_client *light,
     struct client *client = queue->client;
 
     rc = op_queue_finish(queue, rc);
-    if (client != NULL) {
+    if (client != nullptr) {
         (void)session_end(client->session); /* or else it expires */
         session_free(client->session);
         inode_table_free(client->inodes);
         free(client);
-        queue->client = NULL;
+        queue->client = nullptr;
     }
     if (lacks_reply(rc) && has_leader(light, queue->ino)) {
         errmsg_set(light->msg, "cannot %s in time: run the command again",

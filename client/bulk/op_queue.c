@@ -33,7 +33,7 @@ static int submit_some(const struct op_queue *queue, size_t *next)
             rc = -ERR_MUST_COPY; /* its slot has moved, so it needs other loans
                                   */
         }
-        if (rc != 0 && queue->failed != NULL) {
+        if (rc != 0 && queue->failed != nullptr) {
             rc = queue->failed(queue->context, queue->subjects[*next], rc);
         }
     }
@@ -46,17 +46,17 @@ int op_queue_finish(struct op_queue *queue, int rc)
     size_t next = 0;
 
     assert(rc != 0 || !queue->is_group);
-    if (queue->turn != NULL) {
+    if (queue->turn != nullptr) {
         (void)pthread_mutex_lock(queue->turn);
     }
     while (rc == 0 && next < queue->n) {
         rc = submit_some(queue, &next);
     }
-    if (queue->turn != NULL) {
+    if (queue->turn != nullptr) {
         (void)pthread_mutex_unlock(queue->turn);
     }
     while (queue->n > 0) {
-        gabion__op__free_unpacked(queue->ops[--queue->n], NULL);
+        gabion__op__free_unpacked(queue->ops[--queue->n], nullptr);
     }
     queue->size = 0;
     return rc;
@@ -103,12 +103,12 @@ int op_queue_add(struct op_queue *queue, uint64_t ino, const Gabion__Op *op)
 {
     size_t size = gabion__op__get_packed_size(op);
     uint8_t *bytes = malloc(size);
-    int rc = bytes != NULL ? make_room(queue, ino, 1, size) : -ENOMEM;
+    int rc = bytes != nullptr ? make_room(queue, ino, 1, size) : -ENOMEM;
 
     if (rc == 0) {
         queue->ops[queue->n] =
-            gabion__op__unpack(NULL, gabion__op__pack(op, bytes), bytes);
-        rc = queue->ops[queue->n] != NULL ? 0 : -ENOMEM;
+            gabion__op__unpack(nullptr, gabion__op__pack(op, bytes), bytes);
+        rc = queue->ops[queue->n] != nullptr ? 0 : -ENOMEM;
     }
     if (rc == 0) {
         queue->subjects[queue->n++] = queue->subject;

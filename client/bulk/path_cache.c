@@ -58,7 +58,7 @@ static int add_entry(void *context,
     if (get_child(listing->cache, listing->directory,
                   (const char *)entry->name.data, entry->name.len, &node)) {
         node->attr =
-            entry->attr != NULL
+            entry->attr != nullptr
                 ? *entry->attr
                 : (Gabion__Attr){ .ino = entry->ino, .mode = entry->mode };
     }
@@ -71,7 +71,7 @@ void path_cache_confine(struct path_cache *cache,
 {
     struct path_node *node = &cache->root;
 
-    assert(node->children == NULL);
+    assert(node->children == nullptr);
     while (path[0] != '\0') {
         size_t size = strcspn(++path, "/");
 

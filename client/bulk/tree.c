@@ -22,16 +22,16 @@ struct tree_node *tree_find(const struct tree *tree, uint64_t ino)
 {
     struct tree_node *node = find_node(tree, ino);
 
-    return node != NULL && node->place == TREE_INSIDE ? node : NULL;
+    return node != nullptr && node->place == TREE_INSIDE ? node : nullptr;
 }
 
 int tree_want(struct tree *tree, uint64_t ino, struct tree_node **ret_node)
 {
     struct tree_node *node = find_node(tree, ino);
 
-    if (node == NULL) {
+    if (node == nullptr) {
         node = calloc(1, sizeof *node);
-        if (node == NULL || ARRAY_GROW(&tree->wanted, tree->n_wanted) != 0) {
+        if (node == nullptr || ARRAY_GROW(&tree->wanted, tree->n_wanted) != 0) {
             free(node);
             return -ENOMEM;
         }
@@ -64,7 +64,7 @@ void tree_close(struct tree *tree)
     HASH_TABLE_FOR_EACH (link, &tree->nodes) {
         struct tree_node *node = HASH_ENTRY(link, struct tree_node, link);
 
-        while (node->names != NULL) {
+        while (node->names != nullptr) {
             struct tree_name *name = node->names;
 
             node->names = name->next;
@@ -83,14 +83,14 @@ int tree_add_name(struct tree_node *node,
 {
     struct tree_name *name = node->names;
 
-    while (name != NULL &&
+    while (name != nullptr &&
            (name->parent != parent || strlen(name->text) != text.len ||
             memcmp(name->text, text.data, text.len) != 0)) {
         name = name->next;
     }
-    if (name == NULL) {
+    if (name == nullptr) {
         name = calloc(1, sizeof *name + text.len + 1);
-        if (name == NULL) {
+        if (name == nullptr) {
             return -ENOMEM;
         }
         memcpy(name->text, text.data, text.len);
@@ -120,18 +120,18 @@ int tree_add(struct tree *tree,
 
 char *tree_name_path(const struct tree_name *name, const char *root)
 {
-    size_t start = name != NULL && strcmp(root, "/") == 0 ? 0 : strlen(root);
+    size_t start = name != nullptr && strcmp(root, "/") == 0 ? 0 : strlen(root);
     size_t end = start;
     char *path;
 
-    for (const struct tree_name *n = name; n != NULL; n = n->parent->names) {
+    for (const struct tree_name *n = name; n != nullptr; n = n->parent->names) {
         end += 1 + strlen(n->text);
     }
     path = calloc(1, end + 1);
-    if (path == NULL) {
-        return NULL;
+    if (path == nullptr) {
+        return nullptr;
     }
-    for (; name != NULL; name = name->parent->names) {
+    for (; name != nullptr; name = name->parent->names) {
         size_t length = strlen(name->text);
 
         end -= length;
@@ -181,7 +181,7 @@ static int list_directory(void *context, size_t index)
         }
         (void)pthread_mutex_unlock(&listing->lock);
         is_end = page->end;
-        gabion__read_dir_reply__free_unpacked(page, NULL);
+        gabion__read_dir_reply__free_unpacked(page, nullptr);
     }
     return rc;
 }

@@ -68,7 +68,7 @@ static int add_location(struct level *level, const Gabion__Location *location)
     if (location->name.len == 0 && level->current == &level->inodes) {
         return add_query(&level->searches, node, location->parent);
     }
-    rc = validate_name(&location->name, NULL) == 0
+    rc = validate_name(&location->name, nullptr) == 0
              ? tree_want(level->tree, location->parent, &parent)
              : -EPROTO;
     return rc != 0 ? rc : tree_add_name(node, parent, location->name, &name);
@@ -102,7 +102,7 @@ static int send_queries(struct level *level, struct query **queries, size_t n)
     for (size_t i = 0; rc == 0 && i < reply->n_done; i++) {
         queries[i]->is_done = true;
     }
-    gabion__locate_reply__free_unpacked(reply, NULL);
+    gabion__locate_reply__free_unpacked(reply, nullptr);
     return rc;
 }
 
@@ -204,7 +204,7 @@ static int place_directory(const struct tree *tree, struct tree_node *node)
     struct tree_node *top = node;
     uint32_t distance = 0;
 
-    for (; top->place == TREE_UNKNOWN && top->names != NULL; distance++) {
+    for (; top->place == TREE_UNKNOWN && top->names != nullptr; distance++) {
         if (distance > tree->nodes.n_entries) {
             return -EPROTO;
         }
@@ -225,7 +225,7 @@ static int place_node(const struct tree *tree, struct tree_node *node)
 {
     struct tree_name **link = &node->names;
 
-    while (*link != NULL) {
+    while (*link != nullptr) {
         struct tree_name *name = *link;
         int rc = place_directory(tree, name->parent);
 

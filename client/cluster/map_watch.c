@@ -166,7 +166,7 @@ static const char *next_seed(struct map_watch *watch)
             return seed;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Returns whether the next seed has a newer map, which the caller then owns. */
@@ -179,10 +179,10 @@ static bool query_seed(struct map_watch *watch, struct cluster_map **ret_newer)
         .cluster = watch->map->id,
         .deadline_ms = clock_mono_ms() + SEED_MS,
     };
-    struct cluster_map *map = NULL;
+    struct cluster_map *map = nullptr;
 
-    if (seed == NULL ||
-        cluster_client_get_map(watch->rpc, &query, &map, NULL) != 0 ||
+    if (seed == nullptr ||
+        cluster_client_get_map(watch->rpc, &query, &map, nullptr) != 0 ||
         map->version <= watch->map->version) {
         cluster_map_unref(map);
         return false;
@@ -307,7 +307,7 @@ void map_watch_refresh(struct map_watch *watch)
         };
         struct cluster_map *map;
 
-        if (cluster_client_get_map(watch->rpc, &query, &map, NULL) == 0) {
+        if (cluster_client_get_map(watch->rpc, &query, &map, nullptr) == 0) {
             keep_if_newest(watch, map);
             cluster_map_unref(map);
         }
@@ -341,10 +341,10 @@ int map_watch_new(struct rpc_client *rpc,
     struct map_watch *watch = calloc(1, sizeof *watch);
     int rc;
 
-    if (watch == NULL) {
+    if (watch == nullptr) {
         return -ENOMEM;
     }
-    (void)pthread_mutex_init(&watch->lock, NULL);
+    (void)pthread_mutex_init(&watch->lock, nullptr);
     clock_cond_init(&watch->replied);
     watch->rpc = rpc;
     watch->apply = follow;
@@ -361,7 +361,7 @@ int map_watch_new(struct rpc_client *rpc,
     if (rc == 0) {
         rc = start_time(watch);
     }
-    if (rc == 0 && identity.path != NULL) {
+    if (rc == 0 && identity.path != nullptr) {
         rc = worker_start(&watch->identity_worker, "identity", refresh_identity,
                           watch, 0);
     }
@@ -375,7 +375,7 @@ int map_watch_new(struct rpc_client *rpc,
 
 void map_watch_free(struct map_watch *watch)
 {
-    if (watch == NULL) {
+    if (watch == nullptr) {
         return;
     }
     worker_request_stop(&watch->worker);

@@ -14,12 +14,12 @@ int mount_identity_load(const char *path,
 {
     int rc = -ENOENT;
 
-    *ret_identity = NULL;
-    if (inherited == NULL) {
-        return path != NULL ? identity_load(path, ret_identity, msg) : 0;
+    *ret_identity = nullptr;
+    if (inherited == nullptr) {
+        return path != nullptr ? identity_load(path, ret_identity, msg) : 0;
     }
-    if (!avoids_file && path != NULL) {
-        rc = identity_load(path, ret_identity, NULL);
+    if (!avoids_file && path != nullptr) {
+        rc = identity_load(path, ret_identity, nullptr);
     }
     return rc == 0 ? 0 : identity_restore(inherited->text, ret_identity, msg);
 }
@@ -28,10 +28,11 @@ Gabion__SavedIdentity *mount_identity_save(struct mount_identity *own,
                                            struct arena *arena)
 {
     LOCK_GUARD(&own->lock);
-    char *text = own->identity != NULL ? identity_print(own->identity) : NULL;
-    Gabion__SavedIdentity *saved = NULL;
+    char *text =
+        own->identity != nullptr ? identity_print(own->identity) : nullptr;
+    Gabion__SavedIdentity *saved = nullptr;
 
-    if (text != NULL) {
+    if (text != nullptr) {
         saved = SAVED_NEW(arena, saved_identity);
         saved->text = text;
         arena_defer(arena, free, text);
@@ -43,9 +44,9 @@ static void record(struct mount_identity *own)
 {
     struct arena arena = { 0 };
     const Gabion__SavedIdentity *saved =
-        own->ledger != NULL ? mount_identity_save(own, &arena) : NULL;
+        own->ledger != nullptr ? mount_identity_save(own, &arena) : nullptr;
 
-    if (saved != NULL) {
+    if (saved != nullptr) {
         ledger_put(own->ledger, LEDGER_KEY(LEDGER_IDENTITY, 0, 0),
                    &saved->base);
     }
@@ -56,7 +57,7 @@ static void record(struct mount_identity *own)
 static void use_identity(struct mount_identity *own, struct identity *identity)
 {
     bool is_new =
-        own->identity != NULL && !identity_is_same(own->identity, identity);
+        own->identity != nullptr && !identity_is_same(own->identity, identity);
 
     (void)pthread_mutex_lock(&own->lock);
     identity_unref(own->identity);
@@ -74,7 +75,7 @@ static void use_identity(struct mount_identity *own, struct identity *identity)
 /* Reload the file if it has changed. An invalid file is logged once. */
 static void reload_file(struct mount_identity *own)
 {
-    struct identity *identity = NULL;
+    struct identity *identity = nullptr;
     struct errmsg msg = { "out of memory" };
     int rc = identity_load_changed(own->path, &own->stamp, &identity, &msg);
 
@@ -99,7 +100,7 @@ static int keep(void *context,
                 const char *certificates)
 {
     struct mount_identity *own = context;
-    struct identity *identity = NULL;
+    struct identity *identity = nullptr;
     struct errmsg msg = { "out of memory" };
     int rc = key_request_save(key, certificates, own->path, &msg);
 
@@ -140,7 +141,7 @@ void mount_identity_init(struct mount_identity *own,
                      .context = own },
         .worker = worker,
     };
-    (void)pthread_mutex_init(&own->lock, NULL);
+    (void)pthread_mutex_init(&own->lock, nullptr);
     record(own);
 }
 
@@ -155,12 +156,12 @@ void mount_identity_refresh(struct mount_identity *own,
                             const struct cluster_map *map)
 {
     reload_file(own);
-    if (own->identity != NULL) {
+    if (own->identity != nullptr) {
         struct identity *previous =
             renewal_revert(&own->renewal, own->identity);
         int rc;
 
-        if (previous != NULL) {
+        if (previous != nullptr) {
             use_identity(own, previous);
         }
         rc = renewal_step(&own->renewal, own->identity, map);

@@ -41,7 +41,7 @@ static struct cluster_map *begin(struct mount_keys *keys,
         refused->deadline_ms <= clock_mono_ms()) {
         return cluster_map_ref(keys->map);
     }
-    return NULL;
+    return nullptr;
 }
 
 static void note_refusal(struct mount_keys *keys, const struct key_query *query)
@@ -65,7 +65,7 @@ static int find(void *context,
     uint64_t n_more;
     int rc;
 
-    if (map == NULL) {
+    if (map == nullptr) {
         return -ENOKEY;
     }
     do {
@@ -102,7 +102,7 @@ int mount_keys_new(const struct mount_keys_config *config,
                                        .context = keys };
     int rc;
 
-    if (keys == NULL) {
+    if (keys == nullptr) {
         return -ENOMEM;
     }
     rc = key_ring_new(&source, &keys->ring);
@@ -112,7 +112,7 @@ int mount_keys_new(const struct mount_keys_config *config,
     }
     keys->config = *config;
     keys->map = cluster_map_ref(config->map);
-    (void)pthread_mutex_init(&keys->lock, NULL);
+    (void)pthread_mutex_init(&keys->lock, nullptr);
     cluster_keys_select(config->map, keys->ring);
     *ret_keys = keys;
     return 0;
@@ -120,7 +120,7 @@ int mount_keys_new(const struct mount_keys_config *config,
 
 void mount_keys_free(struct mount_keys *keys)
 {
-    if (keys != NULL) {
+    if (keys != nullptr) {
         key_ring_free(keys->ring);
         cluster_map_unref(keys->map);
         (void)pthread_mutex_destroy(&keys->lock);

@@ -31,16 +31,16 @@ static const char *known_address(const struct search *search, size_t index)
         return search->config->seeds[index];
     }
     index -= search->config->n_seeds;
-    return search->map != NULL && index < search->map->n_nodes
+    return search->map != nullptr && index < search->map->n_nodes
                ? search->map->nodes[index].address
-               : NULL;
+               : nullptr;
 }
 
 static bool is_known_spelling(const struct search *search, const char *seed)
 {
     const char *known;
 
-    for (size_t i = 0; (known = known_address(search, i)) != NULL; i++) {
+    for (size_t i = 0; (known = known_address(search, i)) != nullptr; i++) {
         if (strcasecmp(known, seed) == 0) {
             return true;
         }
@@ -51,7 +51,7 @@ static bool is_known_spelling(const struct search *search, const char *seed)
 static bool resolve(const char *address, struct sockaddr_storage *ret_socket)
 {
     memset(ret_socket, 0, sizeof *ret_socket);
-    return rpc_address_resolve(address, ret_socket, NULL) == 0;
+    return rpc_address_resolve(address, ret_socket, nullptr) == 0;
 }
 
 static bool is_known_alias(const struct search *search, const char *seed)
@@ -62,7 +62,7 @@ static bool is_known_alias(const struct search *search, const char *seed)
     size_t n_resolved = 0;
 
     for (size_t i = 0; n_resolved < RESOLVED_MAX &&
-                       (known = known_address(search, i)) != NULL;
+                       (known = known_address(search, i)) != nullptr;
          i++) {
         if (rpc_address_port(known) != rpc_address_port(seed)) {
             continue;
@@ -101,7 +101,7 @@ bool mount_overlap_is_cluster(const struct client_config *config,
     char *subdir;
     bool is;
 
-    if (mount_source_parse(source, &seeds, &n_seeds, &subdir, NULL) != 0) {
+    if (mount_source_parse(source, &seeds, &n_seeds, &subdir, nullptr) != 0) {
         return false;
     }
     is = is_same_cluster(&search, seeds, n_seeds);
@@ -116,14 +116,14 @@ bool mount_overlap_directory(const char *source,
 {
     const char *deleted = strstr(root, DELETED);
     int root_length =
-        (int)(deleted != NULL ? (size_t)(deleted - root) : strlen(root));
+        (int)(deleted != nullptr ? (size_t)(deleted - root) : strlen(root));
     char **seeds;
     size_t n_seeds;
     char *subdir;
     int length;
 
     if (root[0] != '/' ||
-        mount_source_parse(source, &seeds, &n_seeds, &subdir, NULL) != 0) {
+        mount_source_parse(source, &seeds, &n_seeds, &subdir, nullptr) != 0) {
         return false;
     }
     length = snprintf(

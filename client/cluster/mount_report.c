@@ -18,7 +18,7 @@ void mount_report_init(struct mount_report *report,
     gabion__mount_report__init(message);
     message->feature_level = FEATURE_LEVEL_MAX;
     message->pid = (uint32_t)getpid();
-    if (description->load == NULL) {
+    if (description->load == nullptr) {
         return;
     }
     (void)snprintf(report->version, sizeof report->version, "%s",
@@ -53,7 +53,7 @@ Gabion__MountReport *mount_report_update(struct mount_report *report,
     if (message->id == 0) {
         message->id = session;
     }
-    if (load != NULL && ms >= MOUNT_REPORT_PERIOD_MS) {
+    if (load != nullptr && ms >= MOUNT_REPORT_PERIOD_MS) {
         message->ops_per_s = measure(&load->n_ops, &message->ops, ms);
         message->read_bytes_per_s =
             measure(&load->read_bytes, &message->read_bytes, ms);

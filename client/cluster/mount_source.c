@@ -40,7 +40,7 @@ static int parse_subdir(const char *path, char **ret_subdir, struct errmsg *msg)
     char *subdir = calloc(1, strlen(path) + 1);
     size_t length = 0;
 
-    if (subdir == NULL) {
+    if (subdir == nullptr) {
         return -ENOMEM;
     }
     for (;;) {
@@ -76,19 +76,19 @@ int mount_source_parse(const char *source,
                        struct errmsg *msg)
 {
     const char *colon = strstr(source, ":/");
-    char **seeds = NULL;
+    char **seeds = nullptr;
     size_t n_seeds = 0;
     char *hosts;
     int rc;
 
-    if (colon == NULL) {
+    if (colon == nullptr) {
         errmsg_set(msg,
                    "source '%s' is not HOST[:PORT][,HOST[:PORT]...]:/[SUBDIR]",
                    source);
         return -EINVAL;
     }
     hosts = strndup(source, (size_t)(colon - source));
-    rc = hosts != NULL ? parse_hosts(hosts, &seeds, &n_seeds, msg) : -ENOMEM;
+    rc = hosts != nullptr ? parse_hosts(hosts, &seeds, &n_seeds, msg) : -ENOMEM;
     free(hosts);
     if (rc == 0) {
         rc = parse_subdir(colon + 1, ret_subdir, msg);

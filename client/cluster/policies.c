@@ -71,7 +71,7 @@ static bool should_abort(void *context)
 {
     const struct policies_config *config = context;
 
-    return config->is_interrupted != NULL && config->is_interrupted();
+    return config->is_interrupted != nullptr && config->is_interrupted();
 }
 
 /* Send the request to the leader of shard 0, which stores the map. */
@@ -98,7 +98,7 @@ static int request_admission(struct policies *policies,
         key_ring_set_newest(policies->config.keys,
                             reply->key != 0 ? reply->key : reply->extended_key);
     }
-    gabion__admit_policy_reply__free_unpacked(reply, NULL);
+    gabion__admit_policy_reply__free_unpacked(reply, nullptr);
     return rc;
 }
 

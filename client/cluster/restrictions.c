@@ -12,9 +12,9 @@ static const struct cluster_client_entry *find_own(
     const struct identity *identity,
     const struct cluster_map *map)
 {
-    return identity != NULL && identity_role(identity)->kind == ROLE_CLIENT
+    return identity != nullptr && identity_role(identity)->kind == ROLE_CLIENT
                ? cluster_map_client(map, identity_role(identity)->id)
-               : NULL;
+               : nullptr;
 }
 
 const struct cluster_restrictions *restrictions_confining(
@@ -23,10 +23,10 @@ const struct cluster_restrictions *restrictions_confining(
 {
     const struct cluster_client_entry *client = find_own(identity, map);
 
-    return client != NULL && client->confines.number != 0 &&
+    return client != nullptr && client->confines.number != 0 &&
                    client->confines.path[0] != '\0'
                ? &client->confines
-               : NULL;
+               : nullptr;
 }
 
 struct cluster_limits restrictions_limits(const struct identity *identity,
@@ -34,8 +34,8 @@ struct cluster_limits restrictions_limits(const struct identity *identity,
 {
     const struct cluster_client_entry *client = find_own(identity, map);
 
-    return client != NULL ? client->limits
-                          : (struct cluster_limits){ .ops = 0 };
+    return client != nullptr ? client->limits
+                             : (struct cluster_limits){ .ops = 0 };
 }
 
 /* The part of `way` after the prefix `path`, or NULL if it lies outside `path`.
@@ -45,10 +45,10 @@ static const char *strip(const char *way, const char *path)
     size_t length = strlen(path);
 
     if (strncmp(way, path, length) != 0) {
-        return NULL;
+        return nullptr;
     }
     way += length;
-    return *way == '\0' ? way : *way == '/' ? way + 1 : NULL;
+    return *way == '\0' ? way : *way == '/' ? way + 1 : nullptr;
 }
 
 static unsigned count_names(const char *path)
@@ -72,7 +72,7 @@ int restrictions_find(const struct client_config *settings,
 
     *ret_restrictions = (struct restrictions){ .ino = FILESYSTEM_ROOT,
                                                .rest = settings->subdir };
-    if (client == NULL || client->confines.number == 0) {
+    if (client == nullptr || client->confines.number == 0) {
         return 0;
     }
     own = &client->confines;
@@ -84,7 +84,7 @@ int restrictions_find(const struct client_config *settings,
     ret_restrictions->ino = own->root;
     ret_restrictions->depth = count_names(own->path);
     ret_restrictions->rest = strip(settings->subdir, own->path + 1);
-    if (ret_restrictions->rest == NULL) {
+    if (ret_restrictions->rest == nullptr) {
         errmsg_set(
             msg, "this client may mount %s and its subdirectories, but not /%s",
             own->path, settings->subdir);

@@ -60,14 +60,14 @@ static int copy_space(const struct cluster_space *space,
 {
     ret_copy->n = 0;
     ret_copy->nodes = calloc(space->n + 1, sizeof *space->nodes);
-    if (ret_copy->nodes == NULL) {
+    if (ret_copy->nodes == nullptr) {
         return -ENOMEM;
     }
     for (size_t i = 0; i < space->n; i++) {
         const struct cluster_node *node =
             cluster_map_node(map, space->nodes[i].node);
 
-        if (node != NULL &&
+        if (node != nullptr &&
             (disk_class == DISK_CLASS_ANY || node->disk_class == disk_class)) {
             ret_copy->nodes[ret_copy->n++] = space->nodes[i];
         }

@@ -19,12 +19,12 @@ struct extent_node {
 /* The first extent that ends after `offset`, or NULL. */
 static struct map_extent *locate(const struct extent_map *map, uint64_t offset)
 {
-    struct map_extent *found = NULL;
+    struct map_extent *found = nullptr;
 
-    for (struct extent_node *node = map->root; node != NULL;) {
+    for (struct extent_node *node = map->root; node != nullptr;) {
         if (map_extent_end(&node->extent) > offset) {
             found = &node->extent;
-            node = found->offset > offset ? node->lower : NULL;
+            node = found->offset > offset ? node->lower : nullptr;
         } else {
             node = node->higher;
         }
@@ -49,10 +49,10 @@ static void insert(struct extent_map *map,
 
     node->extent = extent;
     node->priority = mix64(++map->n_inserted);
-    while (*link != NULL && (*link)->priority > node->priority) {
+    while (*link != nullptr && (*link)->priority > node->priority) {
         link = towards(*link, extent.offset);
     }
-    for (struct extent_node *rest = *link; rest != NULL;
+    for (struct extent_node *rest = *link; rest != nullptr;
          rest = *towards(rest, extent.offset)) {
         if (rest->extent.offset < extent.offset) {
             *lower = rest;
@@ -62,7 +62,7 @@ static void insert(struct extent_map *map,
             higher = &rest->lower;
         }
     }
-    *lower = *higher = NULL;
+    *lower = *higher = nullptr;
     *link = node;
     (void)source_ref(extent.source);
     map->count++;
@@ -79,7 +79,7 @@ static void erase(struct extent_map *map, const struct map_extent *extent)
         link = towards(*link, extent->offset);
     }
     node = *link;
-    while (node->lower != NULL && node->higher != NULL) {
+    while (node->lower != nullptr && node->higher != nullptr) {
         struct extent_node **top =
             node->lower->priority > node->higher->priority ? &node->lower
                                                            : &node->higher;
@@ -88,7 +88,7 @@ static void erase(struct extent_map *map, const struct map_extent *extent)
         link = towards(*top, extent->offset);
         *top = *link;
     }
-    *link = node->lower != NULL ? node->lower : node->higher;
+    *link = node->lower != nullptr ? node->lower : node->higher;
     map->count--;
     map->bytes -= extent->length;
     source_unref(extent->source);
@@ -113,14 +113,14 @@ int extent_map_cut(struct extent_map *map, uint64_t offset, uint64_t length)
     uint64_t end = offset + length;
     struct map_extent *extent;
 
-    while (length > 0 && (extent = locate(map, offset)) != NULL &&
+    while (length > 0 && (extent = locate(map, offset)) != nullptr &&
            extent->offset < end) {
         uint64_t old_end = map_extent_end(extent);
 
         if (extent->offset < offset && old_end > end) {
             struct extent_node *node = malloc(sizeof *node);
 
-            if (node == NULL) {
+            if (node == nullptr) {
                 return -ENOMEM;
             }
             resize(map, extent, extent->offset, offset);
@@ -138,7 +138,7 @@ int extent_map_cut(struct extent_map *map, uint64_t offset, uint64_t length)
 
 void extent_map_clear(struct extent_map *map)
 {
-    while (map->root != NULL) {
+    while (map->root != nullptr) {
         erase(map, locate(map, 0));
     }
     assert(map->count == 0 && map->bytes == 0);
@@ -146,7 +146,7 @@ void extent_map_clear(struct extent_map *map)
 
 static bool continues(const struct map_extent *a, const struct map_extent *b)
 {
-    return a != NULL && b != NULL && map_extent_end(a) == b->offset &&
+    return a != nullptr && b != nullptr && map_extent_end(a) == b->offset &&
            a->source == b->source &&
            a->source_offset + a->length == b->source_offset;
 }
@@ -158,7 +158,7 @@ int extent_map_put(struct extent_map *map, const struct map_extent *extent)
     struct map_extent *neighbour;
 
     assert(extent->length > 0);
-    if (node == NULL ||
+    if (node == nullptr ||
         extent_map_cut(map, extent->offset, extent->length) != 0) {
         free(node);
         return -ENOMEM;
@@ -168,7 +168,7 @@ int extent_map_put(struct extent_map *map, const struct map_extent *extent)
         end = map_extent_end(neighbour);
         erase(map, neighbour);
     }
-    neighbour = extent->offset > 0 ? locate(map, extent->offset - 1) : NULL;
+    neighbour = extent->offset > 0 ? locate(map, extent->offset - 1) : nullptr;
     if (continues(neighbour, extent)) {
         resize(map, neighbour, neighbour->offset, end);
         free(node);
@@ -180,7 +180,7 @@ int extent_map_put(struct extent_map *map, const struct map_extent *extent)
 
 int extent_map_add(struct extent_map *map, uint64_t from, uint64_t to)
 {
-    const struct map_extent range = { from, to - from, from, NULL };
+    const struct map_extent range = { from, to - from, from, nullptr };
 
     return from < to ? extent_map_put(map, &range) : 0;
 }
@@ -191,7 +191,7 @@ bool extent_map_find(const struct extent_map *map,
 {
     const struct map_extent *extent = locate(map, offset);
 
-    if (extent == NULL) {
+    if (extent == nullptr) {
         return false;
     }
     *ret_extent = *extent;
@@ -213,7 +213,7 @@ bool extent_map_get(const struct extent_map *map,
 
 int extent_map_overlay(struct extent_map *map, struct extent_map *over)
 {
-    if (map->root == NULL) {
+    if (map->root == nullptr) {
         *map = *over;
         *over = (struct extent_map){ 0 };
     }

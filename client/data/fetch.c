@@ -114,9 +114,9 @@ static int read_merged(const struct fetch_env *env, const struct group *group)
     const struct fetch_piece *first = &group->pieces[0];
     size_t length = (size_t)(group->end - first->offset);
     uint8_t *data = malloc(length);
-    int rc = data != NULL ? objio_read(env->objio, &first->object,
-                                       first->offset, length, data)
-                          : -ENOMEM;
+    int rc = data != nullptr ? objio_read(env->objio, &first->object,
+                                          first->offset, length, data)
+                             : -ENOMEM;
 
     for (size_t i = 0; i < group->n && rc == 0; i++) {
         const struct fetch_piece *piece = &group->pieces[i];
@@ -210,13 +210,13 @@ int fetch_pieces(const struct fetch_env *env,
         return n == 0 ? 0 : read_piece(env, pieces);
     }
     fetch = malloc(sizeof *fetch);
-    if (fetch == NULL) {
+    if (fetch == nullptr) {
         return -ENOMEM;
     }
     SORT(pieces, n, by_place);
     *fetch = (struct fetch){ .env = env, .pieces = pieces, .n = n, .refs = 1 };
-    (void)pthread_mutex_init(&fetch->lock, NULL);
-    (void)pthread_cond_init(&fetch->done, NULL);
+    (void)pthread_mutex_init(&fetch->lock, nullptr);
+    (void)pthread_cond_init(&fetch->done, nullptr);
     call_helpers(fetch);
     work(fetch);
     (void)pthread_mutex_lock(&fetch->lock);
@@ -261,7 +261,7 @@ static void add_parts(struct ahead *ahead,
                       const struct fetch_piece *pieces,
                       size_t n)
 {
-    struct read_range *part = NULL;
+    struct read_range *part = nullptr;
 
     for (const struct fetch_piece *piece = pieces; piece < pieces + n;
          piece++) {
@@ -270,7 +270,7 @@ static void add_parts(struct ahead *ahead,
             MIN(roundup(piece->offset + piece->length, CHECKSUM_UNIT),
                 piece->object.size);
 
-        if (part == NULL || start > part->offset + part->length) {
+        if (part == nullptr || start > part->offset + part->length) {
             part = &ahead->parts[ahead->n_parts++];
             *part = (struct read_range){ &piece->object, start, 0, 0 };
         }
@@ -334,8 +334,8 @@ void fetch_ahead(struct read_cache *cache,
 {
     struct ahead ahead = { .cache = cache, .need = need };
 
-    ahead.parts = n > 0 ? malloc(n * sizeof *ahead.parts) : NULL;
-    if (ahead.parts != NULL) {
+    ahead.parts = n > 0 ? malloc(n * sizeof *ahead.parts) : nullptr;
+    if (ahead.parts != nullptr) {
         SORT(pieces, n, by_place);
         start_ahead(&ahead, pieces, n, false);
         start_ahead(&ahead, pieces, n, true);

@@ -51,7 +51,7 @@ int io_window_new(const char *name,
     struct io_window *window = calloc(1, sizeof *window);
     int rc;
 
-    if (window == NULL) {
+    if (window == nullptr) {
         return -ENOMEM;
     }
     window->n_max = (unsigned)MIN(MAX(n_max, IO_WINDOW_MIN), IO_WINDOW_MAX);
@@ -63,14 +63,14 @@ int io_window_new(const char *name,
         return rc;
     }
     thread_pool_resize(window->pool, window->size);
-    (void)pthread_mutex_init(&window->lock, NULL);
+    (void)pthread_mutex_init(&window->lock, nullptr);
     *ret_window = window;
     return 0;
 }
 
 void io_window_free(struct io_window *window)
 {
-    if (window != NULL) {
+    if (window != nullptr) {
         thread_pool_free(window->pool);
         (void)pthread_mutex_destroy(&window->lock);
         free(window);

@@ -29,7 +29,7 @@ static int copy_stripe(struct log_object *object,
     int rc = 0;
 
     log_object_locate(object, offset, length, &buf, &data, &length);
-    if (buf == NULL) {
+    if (buf == nullptr) {
         rc = objio_read(object->env->objio, info, offset, length, space);
     }
     if (rc == 0) {
@@ -44,7 +44,7 @@ static int copy_stripes(struct log_object *object, enum log_wait wait)
 {
     uint8_t *space = malloc(object->env->stripe_length);
     struct object_info info;
-    int rc = space != NULL ? 0 : -ENOMEM;
+    int rc = space != nullptr ? 0 : -ENOMEM;
 
     (void)log_object_info(object, &info);
     log_object_push(object->copy, false); /* what has failed before */
@@ -65,14 +65,14 @@ static int try_copy(struct log_object *object,
 {
     int rc = 0;
 
-    if (object->copy != NULL &&
+    if (object->copy != nullptr &&
         (object->copy->needs_copy ||
          object_id_pool(&object->copy->source.info.id) != pool)) {
         log_object_retire(object->copy);
         log_object_unref(object->copy);
-        object->copy = NULL;
+        object->copy = nullptr;
     }
-    if (object->copy == NULL) {
+    if (object->copy == nullptr) {
         rc = log_object_new_unkept(log_env_fit(object->env), pool,
                                    &object->copy);
         if (rc == 0 && object->is_reserved) {
@@ -97,8 +97,8 @@ int log_copy_get(struct log_object *object,
 {
     int rc = try_copy(object, pool, wait);
 
-    for (unsigned n = 1; n < COPIES_MAX && rc == -EIO && object->copy != NULL &&
-                         object->copy->needs_copy;
+    for (unsigned n = 1; n < COPIES_MAX && rc == -EIO &&
+                         object->copy != nullptr && object->copy->needs_copy;
          n++) {
         rc = try_copy(object, pool, wait);
     }

@@ -51,7 +51,7 @@ static void report_narrow(const struct log_env *wide,
 static const struct log_env *choose_tier(const struct log_env *env)
 {
     return env->policy.is_spilled &&
-                   write_outage_effect(env->objio, &env->policy, NULL) ==
+                   write_outage_effect(env->objio, &env->policy, nullptr) ==
                        OUTAGE_BLOCKS
                ? env->hot
                : env;
@@ -70,13 +70,13 @@ const struct log_env *log_env_fit(const struct log_env *env)
         return wide;
     }
     report_narrow(wide, &policy);
-    for (found = *wide->narrow; found != NULL; found = found->next) {
+    for (found = *wide->narrow; found != nullptr; found = found->next) {
         if (found->env.wide == wide && found->env.policy.k == policy.k) {
             return &found->env;
         }
     }
     found = malloc(sizeof *found);
-    if (found == NULL) {
+    if (found == nullptr) {
         return wide;
     }
     *found = (struct narrow_env){ .env = *wide, .next = *wide->narrow };
@@ -89,9 +89,9 @@ const struct log_env *log_env_fit(const struct log_env *env)
 
 void log_env_free_narrow(const struct log_env *env)
 {
-    struct narrow_env *next = atomic_exchange(env->narrow, NULL);
+    struct narrow_env *next = atomic_exchange(env->narrow, nullptr);
 
-    while (next != NULL) {
+    while (next != nullptr) {
         struct narrow_env *first = next;
 
         next = first->next;

@@ -29,7 +29,7 @@ static void free_stripes(struct log_object *object)
         log_stripe_free(object->stripes[i]);
     }
     free(object->stripes);
-    object->stripes = NULL;
+    object->stripes = nullptr;
     object->n_stripes = 0;
 }
 
@@ -53,9 +53,9 @@ static struct log_object *wrap(const struct log_env *env,
 {
     struct log_object *object = calloc(1, sizeof *object);
 
-    if (object == NULL) {
+    if (object == nullptr) {
         object_writer_free(writer);
-        return NULL;
+        return nullptr;
     }
     object->source.info = *info;
     object->source.refs = 1;
@@ -63,8 +63,8 @@ static struct log_object *wrap(const struct log_env *env,
     object->source.destroy = destroy;
     object->env = env;
     object->writer = writer;
-    (void)pthread_mutex_init(&object->lock, NULL);
-    (void)pthread_mutex_init(&object->sync_lock, NULL);
+    (void)pthread_mutex_init(&object->lock, nullptr);
+    (void)pthread_mutex_init(&object->sync_lock, nullptr);
     clock_cond_init(&object->stored);
     return object;
 }
@@ -101,7 +101,7 @@ int log_object_new(const struct log_env *env,
     }
     info.unit = object_writer_unit(writer);
     object = wrap(env, &info, writer);
-    if (object == NULL) {
+    if (object == nullptr) {
         return -ENOMEM;
     }
     object->put_error = put_error;
@@ -113,7 +113,7 @@ int log_object_new_unkept(const struct log_env *env,
                           uint32_t pool,
                           struct log_object **ret_object)
 {
-    int rc = log_object_new(env, pool, NULL, ret_object);
+    int rc = log_object_new(env, pool, nullptr, ret_object);
 
     if (rc == 0) {
         (*ret_object)->keeping = LOG_UNKEPT;
@@ -129,7 +129,7 @@ struct log_object *log_object_ref(struct log_object *object)
 
 void log_object_unref(struct log_object *object)
 {
-    if (object != NULL) {
+    if (object != nullptr) {
         source_unref(&object->source);
     }
 }
@@ -189,7 +189,7 @@ static void release_stripe(struct stripe *stripe)
 {
     assert(stripe->state == STRIPE_STORED);
     buf_unref(stripe->buf);
-    stripe->buf = NULL;
+    stripe->buf = nullptr;
 }
 
 static void run_put(struct pool_job *job)
@@ -213,7 +213,7 @@ static void run_put(struct pool_job *job)
     (void)pthread_mutex_lock(&object->lock);
     if (rc == -ERR_TOO_WIDE) {
         object->needs_copy = object->is_too_wide = true;
-    } else if (rc != 0 && object->put_error != NULL) {
+    } else if (rc != 0 && object->put_error != nullptr) {
         *object->put_error = rc;
     }
     stripe->rc = rc;
@@ -250,7 +250,7 @@ void log_stripe_queue_locked(struct stripe *stripe)
 
 void log_object_push(struct log_object *object, bool help)
 {
-    struct stripe *own = NULL;
+    struct stripe *own = nullptr;
 
     (void)pthread_mutex_lock(&object->lock);
     for (size_t i = 0; object->n_unstored > 0 && i < object->n_stripes; i++) {
@@ -259,7 +259,7 @@ void log_object_push(struct log_object *object, bool help)
         if (stripe->state != STRIPE_READY && stripe->state != STRIPE_FAILED) {
             continue;
         }
-        if (help && own == NULL) {
+        if (help && own == nullptr) {
             mark_queued_locked(stripe);
             own = stripe;
         } else {
@@ -267,7 +267,7 @@ void log_object_push(struct log_object *object, bool help)
         }
     }
     (void)pthread_mutex_unlock(&object->lock);
-    if (own != NULL) {
+    if (own != nullptr) {
         run_put(&own->job);
     }
 }
@@ -325,7 +325,7 @@ bool log_object_is_short(struct log_object *object,
                          const uint8_t **ret_data,
                          size_t *ret_length)
 {
-    const struct stripe *stripe = NULL;
+    const struct stripe *stripe = nullptr;
 
     LOCK_GUARD(&object->lock);
     if (object->n_stripes == 1 && object->stripes[0]->state == STRIPE_READY) {
@@ -333,7 +333,7 @@ bool log_object_is_short(struct log_object *object,
         *ret_data = stripe->buf->data;
         *ret_length = stripe->length;
     }
-    return stripe != NULL;
+    return stripe != nullptr;
 }
 
 /* ------------------------------------------------------ committing, reading */
@@ -354,7 +354,7 @@ static void release_durable_locked(struct log_object *object)
     for (size_t i = 0; i < object->n_stripes; i++) {
         struct stripe *stripe = object->stripes[i];
 
-        if (stripe->state == STRIPE_STORED && stripe->buf != NULL &&
+        if (stripe->state == STRIPE_STORED && stripe->buf != nullptr &&
             (object->is_synced ||
              object_writer_is_durable(object->writer, stripe->index))) {
             release_stripe(stripe); /* W7 */
@@ -377,7 +377,7 @@ static struct object_writer *finish_locked(struct log_object *object)
     assert(object->n_unstored == 0);
     object->is_synced = true;
     describe(writer, &object->source.info);
-    object->writer = NULL;
+    object->writer = nullptr;
     if (may_shed_locked(object) && object->size > LOG_KEPT_MAX) {
         release_durable_locked(object);
     }
@@ -386,7 +386,7 @@ static struct object_writer *finish_locked(struct log_object *object)
 
 int log_object_sync(struct log_object *object, enum log_wait wait)
 {
-    struct object_writer *done = NULL;
+    struct object_writer *done = nullptr;
     int rc = 0;
 
     (void)pthread_mutex_lock(&object->sync_lock);
@@ -441,9 +441,9 @@ bool log_object_pin(struct log_object *object)
 
 void log_object_retire(struct log_object *object)
 {
-    for (; object != NULL; object = object->copy) {
+    for (; object != nullptr; object = object->copy) {
         LOCK_GUARD(&object->lock);
-        object->put_error = NULL;
+        object->put_error = nullptr;
         if (object->n_queued > 0) {
             object_writer_cancel(object->writer);
         }
@@ -460,7 +460,7 @@ bool log_object_info(struct log_object *object, struct object_info *ret_info)
     LOCK_GUARD(&object->lock);
     *ret_info = object->source.info;
     ret_info->size = object->size;
-    if (object->writer != NULL) {
+    if (object->writer != nullptr) {
         describe(object->writer, ret_info);
     }
     return object->committed;
@@ -476,7 +476,7 @@ void log_object_locate(struct log_object *object,
     size_t stripe_length = object->env->stripe_length;
     size_t n = 0;
 
-    *ret_buf = NULL;
+    *ret_buf = nullptr;
     LOCK_GUARD(&object->lock);
     assert(offset + length <= object->size);
     while (n < length && object->n_stripes > 0) {
@@ -484,7 +484,7 @@ void log_object_locate(struct log_object *object,
         struct stripe *stripe = object->stripes[pos / stripe_length];
         size_t in_stripe = pos % stripe_length;
 
-        if (stripe->buf != NULL) {
+        if (stripe->buf != nullptr) {
             if (n == 0) {
                 *ret_buf = buf_ref(stripe->buf);
                 *ret_data = stripe->buf->data + in_stripe;

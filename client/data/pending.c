@@ -13,7 +13,7 @@
 
 bool pending_is_empty(const struct pending *pending)
 {
-    return pending->map.count == 0 && pending->small == NULL &&
+    return pending->map.count == 0 && pending->small == nullptr &&
            pending->n_objects == 0 && pending->end == 0 &&
            pending->set.valid == 0 && !pending_has_cuts(pending) &&
            pending->preallocated.count == 0;
@@ -82,12 +82,12 @@ struct extent pending_inline_piece(const struct map_extent *mapped, uint64_t at)
     size_t length = MIN(mapped->length - at, FILE_INLINE_MAX);
     struct buf *buf;
 
-    if (mapped->source->log == NULL) {
+    if (mapped->source->log == nullptr) {
         piece.data = mapped->source->buf->data + mapped->source_offset + at;
     } else {
         log_object_locate(mapped->source->log, mapped->source_offset + at,
                           length, &buf, &piece.data, &length);
-        assert(buf != NULL); /* W1 */
+        assert(buf != nullptr); /* W1 */
         buf_unref(buf);
     }
     piece.length = length;
@@ -108,7 +108,7 @@ bool pending_was_sent(const struct pending *pending)
 
 static size_t small_capacity(const struct pending *pending)
 {
-    return pending->small != NULL ? pending->small->buf->size : 0;
+    return pending->small != nullptr ? pending->small->buf->size : 0;
 }
 
 int pending_reserve_small(struct pending *pending,
@@ -127,9 +127,9 @@ int pending_reserve_small(struct pending *pending,
         room *= 2;
     }
     rc = write_memory_take_small(memory, room, force, &buf);
-    if (rc == 0 && pending->small == NULL) {
+    if (rc == 0 && pending->small == nullptr) {
         pending->small = source_new_buffer(buf);
-        rc = pending->small != NULL ? 0 : -ENOMEM;
+        rc = pending->small != nullptr ? 0 : -ENOMEM;
     } else if (rc == 0) {
         memcpy(buf->data, pending->small->buf->data, pending->small_size);
         buf_unref(pending->small->buf);
@@ -146,7 +146,7 @@ int pending_write_small(struct pending *pending,
     const struct map_extent extent = { offset, length, offset, pending->small };
     int rc = extent_map_put(&pending->map, &extent);
 
-    assert(pending->small != NULL &&
+    assert(pending->small != nullptr &&
            offset + length <= pending->small->buf->size);
     if (rc == 0) {
         memcpy(pending->small->buf->data + offset, data, length);
@@ -158,7 +158,7 @@ int pending_write_small(struct pending *pending,
 void pending_drop_small(struct pending *pending)
 {
     source_unref(pending->small);
-    pending->small = NULL;
+    pending->small = nullptr;
     pending->small_size = 0;
 }
 
@@ -174,7 +174,7 @@ static int merge_small(struct pending *pending, struct pending *older)
     }
     pending->small_size = MAX(pending->small_size, older->small_size);
     EXTENT_MAP_FOR_EACH (extent, &pending->map) {
-        if (older->small != NULL && extent.source == older->small &&
+        if (older->small != nullptr && extent.source == older->small &&
             pending_write_small(pending, extent.offset,
                                 extent.source->buf->data + extent.offset,
                                 extent.length) != 0) {

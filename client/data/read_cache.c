@@ -120,7 +120,7 @@ int read_cache_new(struct objio *objio,
 {
     struct read_cache *cache = calloc(1, sizeof *cache);
 
-    if (cache == NULL) {
+    if (cache == nullptr) {
         return -ENOMEM;
     }
     cache->objio = objio;
@@ -128,8 +128,8 @@ int read_cache_new(struct objio *objio,
     cache->limit = limit;
     cache->credit = (int64_t)(limit / CREDIT_PART);
     TAILQ_INIT(&cache->lru);
-    (void)pthread_mutex_init(&cache->lock, NULL);
-    (void)pthread_cond_init(&cache->done, NULL);
+    (void)pthread_mutex_init(&cache->lock, nullptr);
+    (void)pthread_cond_init(&cache->done, nullptr);
     *ret_cache = cache;
     return 0;
 }
@@ -171,7 +171,7 @@ static struct read_chunk *find(struct read_cache *cache,
                                uint64_t offset,
                                size_t length)
 {
-    struct read_chunk *found = NULL;
+    struct read_chunk *found = nullptr;
 
     HASH_TABLE_FOR_EACH_MATCH (link, &cache->entries, hash_of(object, offset)) {
         struct read_chunk *entry = HASH_ENTRY(link, struct read_chunk, link);
@@ -212,7 +212,7 @@ static void free_entry(struct read_chunk *entry)
 
 void read_cache_free(struct read_cache *cache)
 {
-    if (cache == NULL) {
+    if (cache == nullptr) {
         return;
     }
     HASH_TABLE_FOR_EACH (link, &cache->entries) {
@@ -241,7 +241,7 @@ static void evict(struct read_cache *cache, size_t size)
     struct read_chunk *entry = TAILQ_FIRST(&cache->lru);
     int64_t now_ms = clock_mono_ms();
 
-    while (entry != NULL && cache->stats.used + size > cache->limit) {
+    while (entry != nullptr && cache->stats.used + size > cache->limit) {
         struct read_chunk *newer = TAILQ_NEXT(entry, lru_link);
 
         if (entry->pins == 0 &&
@@ -265,11 +265,12 @@ static struct read_chunk *add(struct read_cache *cache,
                               struct read_range range,
                               enum read_need need)
 {
-    struct read_chunk *entry =
-        !is_guess(need) || cache->credit > 0 ? calloc(1, sizeof *entry) : NULL;
+    struct read_chunk *entry = !is_guess(need) || cache->credit > 0
+                                   ? calloc(1, sizeof *entry)
+                                   : nullptr;
 
-    if (entry == NULL) {
-        return NULL;
+    if (entry == nullptr) {
+        return nullptr;
     }
     entry->size = range.length;
     evict(cache, cost_of(entry));
@@ -331,10 +332,10 @@ static size_t extend_group(struct read_cache *cache,
         struct read_chunk *next =
             find(cache, object, range.offset, range.length);
 
-        if (next == NULL && cache->ahead < cache->limit / 2) {
+        if (next == nullptr && cache->ahead < cache->limit / 2) {
             next = add(cache, range, first->need);
         }
-        if (next == NULL || next->state != ENTRY_QUEUED) {
+        if (next == nullptr || next->state != ENTRY_QUEUED) {
             break;
         }
         next->state = ENTRY_LOADING;
@@ -357,7 +358,7 @@ static int read_group(struct objio *objio, struct read_chunk **group, size_t n)
     for (size_t i = 0; rc == 0 && n > 1 && i < n; i++) {
         uint8_t *data = slices_init(&group[i]->bytes, group[i]->size);
 
-        if (data != NULL) {
+        if (data != nullptr) {
             slices_copy(&all, i * chunk, group[i]->size, data);
         } else {
             rc = -ENOMEM;
@@ -407,13 +408,13 @@ static void load_batch(struct read_cache *cache, struct batch *batch)
     for (size_t i = 0; i < batch->n; i++) {
         assert(batch->parts[i]->state == ENTRY_QUEUED);
         batch->parts[i]->state = ENTRY_LOADING;
-        batch->parts[i]->batch = NULL;
+        batch->parts[i]->batch = nullptr;
     }
     (void)pthread_mutex_unlock(&cache->lock);
     for (; n < batch->n; n++) {
         batch->reads[n].target =
             slices_init(&batch->parts[n]->bytes, batch->reads[n].length);
-        if (batch->reads[n].target == NULL) {
+        if (batch->reads[n].target == nullptr) {
             break;
         }
     }
@@ -431,7 +432,7 @@ static void load_batch(struct read_cache *cache, struct batch *batch)
 /* Read the pinned and queued entry. The lock is dropped meanwhile. */
 static void load(struct read_cache *cache, struct read_chunk *entry)
 {
-    if (entry->batch != NULL) {
+    if (entry->batch != nullptr) {
         load_batch(cache, entry->batch);
     } else {
         load_group(cache, entry);
@@ -480,7 +481,7 @@ enum read_presence read_cache_find(struct read_cache *cache,
     LOCK_GUARD(&cache->lock);
     const struct read_chunk *entry = find(cache, object, offset, length);
 
-    if (entry == NULL) {
+    if (entry == nullptr) {
         return READ_ABSENT;
     }
     return entry->state == ENTRY_QUEUED && entry->pins == 0 ? READ_ADMITTED
@@ -502,21 +503,22 @@ bool read_cache_admit(struct read_cache *cache,
     assert(offset % chunk + length <= chunk);
     (void)pthread_mutex_lock(&cache->lock);
     entry = find(cache, object, offset, length);
-    is_scan = is_small && entry != NULL && ++entry->n_small == NEIGHBOURS_AHEAD;
-    if (entry == NULL && object->size <= TINY_OBJECT_MAX) {
+    is_scan =
+        is_small && entry != nullptr && ++entry->n_small == NEIGHBOURS_AHEAD;
+    if (entry == nullptr && object->size <= TINY_OBJECT_MAX) {
         entry = add(cache, chunk_at(object, offset), READ_WANTED);
-    } else if (entry == NULL &&
+    } else if (entry == nullptr &&
                (is_small ? touch(cache, hash_of(object, offset), offset, length)
                          : hint == READ_SEQUENTIAL)) {
         entry = add(cache, chunk_at(object, offset), READ_GUESS);
     }
-    earn(cache, entry != NULL && is_guess(entry->need) ? HIT_GAIN * length
-                                                       : length / MISS_PART);
+    earn(cache, entry != nullptr && is_guess(entry->need) ? HIT_GAIN * length
+                                                          : length / MISS_PART);
     (void)pthread_mutex_unlock(&cache->lock);
     if (is_scan && (index + 1) * chunk < object->size) {
         read_cache_prefetch(cache, object, (index + 1) * chunk, READ_GUESS);
     }
-    return entry != NULL;
+    return entry != nullptr;
 }
 
 static void run_ahead(struct pool_job *job)
@@ -541,9 +543,10 @@ int read_cache_pin(struct read_cache *cache,
     LOCK_GUARD(&cache->lock);
     struct read_chunk *entry = find(cache, object, offset, length);
 
-    entry = entry != NULL ? entry
-                          : add(cache, chunk_at(object, offset), READ_WANTED);
-    if (entry == NULL) {
+    entry = entry != nullptr
+                ? entry
+                : add(cache, chunk_at(object, offset), READ_WANTED);
+    if (entry == nullptr) {
         return -ENOMEM;
     }
     entry->pins++;
@@ -624,8 +627,8 @@ static struct read_chunk *expect(struct read_cache *cache,
         find(cache, range.object, range.offset, range.length);
 
     *ret_is_new = false;
-    if (entry == NULL && cache->ahead < cache->limit / 2 &&
-        (entry = add(cache, range, need)) != NULL) {
+    if (entry == nullptr && cache->ahead < cache->limit / 2 &&
+        (entry = add(cache, range, need)) != nullptr) {
         entry->pins++;
         entry->kept_until_ms = clock_mono_ms() + AHEAD_KEPT_MS;
         entry->job.run = run_ahead;
@@ -635,7 +638,8 @@ static struct read_chunk *expect(struct read_cache *cache,
      * same bytes again. */
     if (*ret_is_new && need == READ_TREE) {
         entry->wanted_size = entry->is_part ? range.wanted_size : entry->size;
-    } else if (entry != NULL && entry->need != READ_TREE && need != READ_TREE) {
+    } else if (entry != nullptr && entry->need != READ_TREE &&
+               need != READ_TREE) {
         entry->wanted_size += range.wanted_size;
     }
     return entry;
@@ -652,14 +656,14 @@ bool read_cache_prefetch_chunk(struct read_cache *cache,
     chunk.wanted_size = range->wanted_size;
     LOCK_GUARD(&cache->lock);
     entry = find(cache, range->object, range->offset, range->length);
-    if (entry != NULL && entry->is_part && entry->need == READ_TREE) {
+    if (entry != nullptr && entry->is_part && entry->need == READ_TREE) {
         return false; /* the rest of the chunk is not of this file */
     }
     entry = expect(cache, chunk, need, &is_new);
     if (is_new) {
         io_window_submit(cache->window, &entry->job);
     }
-    return entry != NULL;
+    return entry != nullptr;
 }
 
 void read_cache_prefetch(struct read_cache *cache,
@@ -684,9 +688,9 @@ static bool join_batch(struct read_chunk *entry, struct batch **batch)
     if (!entry->is_part || !small_read_suits(entry->cache->objio, &read)) {
         return false;
     }
-    if (*batch == NULL || (*batch)->n == BATCH_MAX) {
+    if (*batch == nullptr || (*batch)->n == BATCH_MAX) {
         *batch = calloc(1, sizeof **batch);
-        if (*batch == NULL) {
+        if (*batch == nullptr) {
             return false;
         }
         entry->pins++;
@@ -703,7 +707,7 @@ void read_cache_prefetch_parts(struct read_cache *cache,
                                size_t n,
                                enum read_need need)
 {
-    struct batch *batch = NULL;
+    struct batch *batch = nullptr;
 
     LOCK_GUARD(&cache->lock);
     for (size_t i = 0; i < n; i++) {

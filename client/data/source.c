@@ -13,7 +13,7 @@ struct source *source_new_object(const struct object_info *info)
 {
     struct source *source = malloc(sizeof *source);
 
-    if (source != NULL) {
+    if (source != nullptr) {
         *source =
             (struct source){ .refs = 1, .info = *info, .destroy = destroy };
     }
@@ -22,11 +22,11 @@ struct source *source_new_object(const struct object_info *info)
 
 struct source *source_new_buffer(struct buf *buf)
 {
-    struct source *source = buf != NULL ? malloc(sizeof *source) : NULL;
+    struct source *source = buf != nullptr ? malloc(sizeof *source) : nullptr;
 
-    if (source == NULL) {
+    if (source == nullptr) {
         buf_unref(buf);
-        return NULL;
+        return nullptr;
     }
     *source = (struct source){ .refs = 1, .buf = buf, .destroy = destroy };
     return source;
@@ -36,7 +36,7 @@ struct source *source_new_inline(const uint8_t *data, size_t size)
 {
     struct source *source = source_new_buffer(buf_new(size));
 
-    if (source != NULL) {
+    if (source != nullptr) {
         memcpy(source->buf->data, data, size);
     }
     return source;
@@ -44,7 +44,7 @@ struct source *source_new_inline(const uint8_t *data, size_t size)
 
 struct source *source_ref(struct source *source)
 {
-    if (source != NULL) {
+    if (source != nullptr) {
         (void)__atomic_fetch_add(&source->refs, 1, __ATOMIC_RELAXED);
     }
     return source;
@@ -52,7 +52,7 @@ struct source *source_ref(struct source *source)
 
 void source_unref(struct source *source)
 {
-    if (source != NULL &&
+    if (source != nullptr &&
         __atomic_sub_fetch(&source->refs, 1, __ATOMIC_ACQ_REL) == 0) {
         source->destroy(source);
     }

@@ -76,7 +76,7 @@ static int add_stripe(struct log_object *object, struct buf *buf)
     struct stripe *stripe = calloc(1, sizeof *stripe);
     LOCK_GUARD(&object->lock);
 
-    if (stripe == NULL ||
+    if (stripe == nullptr ||
         ARRAY_GROW(&object->stripes, object->n_stripes) != 0) {
         free(stripe);
         return -ENOMEM;
@@ -101,7 +101,7 @@ static int reserve_stripe(struct log_object *object,
                           bool *force)
 {
     const struct log_env *env = object->env;
-    struct stripe *stripe = NULL;
+    struct stripe *stripe = nullptr;
     struct buf *buf;
     size_t size;
     int rc;
@@ -115,13 +115,13 @@ static int reserve_stripe(struct log_object *object,
     }
     size = choose_size(env, length, index);
     rc = write_memory_take_journaled(
-        env->memory, size == env->stripe_buf_size ? object->ledger : NULL, size,
-        *force, &buf);
+        env->memory, size == env->stripe_buf_size ? object->ledger : nullptr,
+        size, *force, &buf);
     if (rc != 0) {
         return rc;
     }
     *force = true;
-    if (stripe == NULL) {
+    if (stripe == nullptr) {
         rc = add_stripe(object, buf);
         if (rc != 0) {
             buf_unref(buf);
@@ -236,16 +236,16 @@ void log_object_seal(struct log_object *object)
  * itself, nor keep an object id until the shard rejects it as too old. */
 static void trim(struct stripe_log *log)
 {
-    if (log->current != NULL) {
+    if (log->current != nullptr) {
         LOCK_GUARD(&log->current->lock);
         trim_locked(log->current);
     }
-    if (log->current != NULL && log->current->size == 0) {
+    if (log->current != nullptr && log->current->size == 0) {
         log_object_unref(log->current);
-        log->current = NULL;
+        log->current = nullptr;
     }
     log_object_unref(log->next);
-    log->next = NULL;
+    log->next = nullptr;
 }
 
 /* Flushes cut a file into objects. They form one stream until little is
@@ -275,7 +275,7 @@ int stripe_log_reserve(struct stripe_log *log, size_t length)
     int rc = 0;
 
     assert(length <= env->object_size_max);
-    if (log->current == NULL) {
+    if (log->current == nullptr) {
         rc = begin_object(log, &log->current);
         if (rc != 0) {
             return rc;
@@ -283,7 +283,7 @@ int stripe_log_reserve(struct stripe_log *log, size_t length)
     }
     assert(log->current->env == env);
     left = env->object_size_max - log->current->size;
-    if (length > left && log->next == NULL) {
+    if (length > left && log->next == nullptr) {
         rc = begin_object(log, &log->next);
     }
     if (rc == 0) {
@@ -311,10 +311,10 @@ void stripe_log_append(struct stripe_log *log,
         log_object_unref(object);
         object = log->next;
         log->current = object;
-        log->next = NULL;
+        log->next = nullptr;
         left = log->env->object_size_max;
     }
-    assert(object != NULL);
+    assert(object != nullptr);
     ret_range->object = object;
     ret_range->offset = object->size;
     ret_range->length = MIN(length, left);
@@ -333,7 +333,7 @@ bool stripe_log_overwrite(struct stripe_log *log,
     size_t stripe_length = log->env->stripe_length;
     uint64_t start;
 
-    if (object == NULL || source != &object->source) {
+    if (object == nullptr || source != &object->source) {
         return false;
     }
     start = object->size / stripe_length * stripe_length;
@@ -342,7 +342,7 @@ bool stripe_log_overwrite(struct stripe_log *log,
     }
     stripe = object->stripes[start / stripe_length];
     assert(stripe->state == STRIPE_FILLING);
-    if (ledger_find_stripe(object->ledger, stripe->buf->data) != NULL) {
+    if (ledger_find_stripe(object->ledger, stripe->buf->data) != nullptr) {
         return false; /* earlier pieces refer to these bytes */
     }
     memcpy(stripe->buf->data + (offset - start), data, length);
@@ -351,7 +351,7 @@ bool stripe_log_overwrite(struct stripe_log *log,
 
 bool stripe_log_is_at_boundary(const struct stripe_log *log, size_t length)
 {
-    return log->current == NULL ||
+    return log->current == nullptr ||
            log->current->size + length > log->env->object_size_max;
 }
 
@@ -362,14 +362,14 @@ static void end_object(struct stripe_log *log)
         write_memory_remove_stream(log->env->memory, log->env->stripe_buf_size);
         log->is_counted = false;
     }
-    if (log->current != NULL) {
+    if (log->current != nullptr) {
         log_object_seal(log->current);
         log_object_unref(log->current);
-        log->current = NULL;
+        log->current = nullptr;
     }
-    assert(log->next == NULL || log->next->size == 0);
+    assert(log->next == nullptr || log->next->size == 0);
     log_object_unref(log->next);
-    log->next = NULL;
+    log->next = nullptr;
     log->stray_size = 0;
 }
 
@@ -392,9 +392,9 @@ void stripe_log_limit(struct stripe_log *log)
 {
     struct log_object *object = log->current;
 
-    if (object != NULL && object->size < log->env->object_size_max &&
+    if (object != nullptr && object->size < log->env->object_size_max &&
         object->size >= write_room_object_size(log->env)) {
-        log->current = NULL;
+        log->current = nullptr;
         log->stray_size = 0;
         trim(log);
         log_object_seal(object);
@@ -405,7 +405,7 @@ void stripe_log_limit(struct stripe_log *log)
 
 void log_object_use_set_aside(struct log_object *object)
 {
-    assert(object->writer != NULL);
+    assert(object->writer != nullptr);
     object->is_reserved = true;
     object_writer_use_set_aside(object->writer);
 }
@@ -415,10 +415,10 @@ void stripe_log_classify(struct stripe_log *log, size_t length, size_t reserved)
     const struct log_object *object = log->current;
 
     assert(reserved <= length);
-    if (object != NULL && object->is_reserved) {
+    if (object != nullptr && object->is_reserved) {
         log->stray_size += length - reserved;
     } else {
-        log->stray_size = object != NULL && reserved > 0 ? object->size : 0;
+        log->stray_size = object != nullptr && reserved > 0 ? object->size : 0;
     }
     if (log->stray_size > STRAY_MAX) {
         end_object(log);
@@ -428,7 +428,7 @@ void stripe_log_classify(struct stripe_log *log, size_t length, size_t reserved)
 void stripe_log_use_set_aside(struct stripe_log *log)
 {
     log_object_use_set_aside(log->current);
-    if (log->next != NULL) {
+    if (log->next != nullptr) {
         log_object_use_set_aside(log->next);
     }
 }

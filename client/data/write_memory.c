@@ -53,10 +53,10 @@ int write_memory_new(uint64_t limit,
 {
     struct write_memory *memory = calloc(1, sizeof *memory);
 
-    if (memory == NULL) {
+    if (memory == nullptr) {
         return -ENOMEM;
     }
-    (void)pthread_mutex_init(&memory->lock, NULL);
+    (void)pthread_mutex_init(&memory->lock, nullptr);
     clock_cond_init(&memory->changed);
     memory->limit = limit;
     memory->stripe_size = stripe_size;
@@ -85,7 +85,7 @@ static void unref_and_unlock(struct write_memory *memory)
 
 void write_memory_free(struct write_memory *memory)
 {
-    if (memory != NULL) {
+    if (memory != nullptr) {
         (void)pthread_mutex_lock(&memory->lock);
         unref_and_unlock(memory);
     }
@@ -106,13 +106,13 @@ static void released(struct buf *buf, void *context)
     (void)pthread_mutex_lock(&memory->lock);
     assert(memory->used >= buf->size);
     memory->used -= buf->size;
-    if (buf->data != NULL && buf->size >= memory->stripe_size &&
+    if (buf->data != nullptr && buf->size >= memory->stripe_size &&
         memory->n_free < FREE_MAX &&
         memory->free_size + buf->size <= memory->limit / 3) {
         memory->free_list[memory->n_free++] =
             (struct iovec){ buf->data, buf->size };
         memory->free_size += buf->size;
-        buf->data = NULL;
+        buf->data = nullptr;
     }
     note_change(memory);
     unref_and_unlock(memory);
@@ -131,7 +131,7 @@ static uint8_t *recycle_locked(struct write_memory *memory, size_t size)
         }
         buf_free_data(last.iov_base);
     }
-    return NULL;
+    return nullptr;
 }
 
 static bool is_full_locked(const struct write_memory *memory, size_t size)
@@ -173,7 +173,7 @@ static void journaled_released(struct buf *buf, void *context)
     struct write_memory *memory = context;
 
     ledger_release_stripe(memory->ledger, buf->data);
-    buf->data = NULL;
+    buf->data = nullptr;
     released(buf, memory);
 }
 
@@ -188,10 +188,10 @@ static int reserve(struct write_memory *memory,
         memory->n_overflows += is_full_locked(memory, size);
         return -EAGAIN;
     }
-    if (ledger != NULL && memory->ledger == NULL) {
+    if (ledger != nullptr && memory->ledger == nullptr) {
         memory->ledger = ledger;
     }
-    assert(ledger == NULL || ledger == memory->ledger);
+    assert(ledger == nullptr || ledger == memory->ledger);
     memory->used += size;
     memory->refs++;
     return 0;
@@ -205,17 +205,17 @@ static bool fill_reused(struct write_memory *memory,
 {
     uint8_t *data = ledger_take_stripe(ledger, size);
 
-    buf->on_free = data != NULL ? journaled_released : NULL;
-    if (data == NULL) {
+    buf->on_free = data != nullptr ? journaled_released : nullptr;
+    if (data == nullptr) {
         LOCK_GUARD(&memory->lock);
         data = recycle_locked(memory, size);
     }
-    if (data != NULL) {
+    if (data != nullptr) {
         buf_free_data(buf->data);
         buf->data = data;
         buf->size = size;
     }
-    return data != NULL;
+    return data != nullptr;
 }
 
 int write_memory_take_journaled(struct write_memory *memory,
@@ -224,7 +224,7 @@ int write_memory_take_journaled(struct write_memory *memory,
                                 bool force,
                                 struct buf **ret_buf)
 {
-    bool may_reuse = ledger != NULL || size >= memory->stripe_size;
+    bool may_reuse = ledger != nullptr || size >= memory->stripe_size;
     int rc = reserve(memory, ledger, size, force);
     struct buf *buf;
 
@@ -232,20 +232,21 @@ int write_memory_take_journaled(struct write_memory *memory,
         return rc;
     }
     buf = buf_new(may_reuse ? 0 : size);
-    if (buf != NULL && may_reuse && !fill_reused(memory, ledger, size, buf)) {
+    if (buf != nullptr && may_reuse &&
+        !fill_reused(memory, ledger, size, buf)) {
         buf_unref(buf);
         buf = buf_new(size);
-        if (buf != NULL) {
+        if (buf != nullptr) {
             prefer_huge_pages(buf);
         }
     }
-    if (buf == NULL) {
+    if (buf == nullptr) {
         (void)pthread_mutex_lock(&memory->lock);
         memory->used -= size;
         unref_and_unlock(memory);
         return -ENOMEM;
     }
-    buf->on_free = buf->on_free != NULL ? buf->on_free : released;
+    buf->on_free = buf->on_free != nullptr ? buf->on_free : released;
     buf->context = memory;
     *ret_buf = buf;
     return 0;
@@ -256,7 +257,7 @@ int write_memory_take(struct write_memory *memory,
                       bool force,
                       struct buf **ret_buf)
 {
-    return write_memory_take_journaled(memory, NULL, size, force, ret_buf);
+    return write_memory_take_journaled(memory, nullptr, size, force, ret_buf);
 }
 
 static void small_released(struct buf *buf, void *context)

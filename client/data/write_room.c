@@ -65,9 +65,9 @@ void write_room_close(struct write_room *room)
 
 static struct write_credit *credit_of(const struct log_env *env)
 {
-    return env->room != NULL && env->meta->measure_room != NULL
+    return env->room != nullptr && env->meta->measure_room != nullptr
                ? &env->room->credits[env->policy.disk_class]
-               : NULL;
+               : nullptr;
 }
 
 /* The room that writers leave: enough to empty any object, and a margin for the
@@ -211,7 +211,7 @@ void write_room_admit(const struct log_env *env,
     int64_t took_ms;
     int rc;
 
-    if (credit == NULL || is_covered(credit, credit->used += length)) {
+    if (credit == nullptr || is_covered(credit, credit->used += length)) {
         return;
     }
     LOCK_GUARD(&env->room->credit_lock);
@@ -250,7 +250,7 @@ bool write_room_await(const struct log_env *env,
     int64_t began_ms;
     int64_t now_ms;
 
-    if (credit == NULL || !is_refusal(env, rc)) {
+    if (credit == nullptr || !is_refusal(env, rc)) {
         return false;
     }
     LOCK_GUARD(&env->room->refusal_lock);
@@ -279,7 +279,7 @@ void write_room_make(const struct log_env *env, uint64_t size)
 {
     struct file_room room = { 0 };
 
-    if (credit_of(env) != NULL &&
+    if (credit_of(env) != nullptr &&
         env->meta->measure_room(env->meta, &env->policy, &room) == 0 &&
         size < room.total) {
         (void)reclaim(env, size, &room);
@@ -293,7 +293,7 @@ bool write_room_is_short(const struct log_env *env)
     if (write_outage_list_awaited(env->objio, down) > 0) {
         return false;
     }
-    if (env->room != NULL) {
+    if (env->room != nullptr) {
         if (pthread_mutex_trylock(&env->room->refusal_lock) != 0) {
             return true;
         }
@@ -305,7 +305,7 @@ bool write_room_is_short(const struct log_env *env)
 uint64_t write_room_object_size(const struct log_env *env)
 {
     const struct write_credit *credit = credit_of(env);
-    uint64_t size = credit != NULL ? credit->object_size : 0;
+    uint64_t size = credit != nullptr ? credit->object_size : 0;
 
     return size > 0 ? size : OBJECT_SIZE_MAX;
 }

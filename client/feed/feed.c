@@ -24,8 +24,8 @@ int feed_open(struct meta_client *meta,
               struct errmsg *msg)
 {
     struct feed *feed = calloc(1, sizeof *feed);
-    int rc =
-        feed != NULL ? rpc_queue_new(meta->caller.rpc, &feed->queue) : -ENOMEM;
+    int rc = feed != nullptr ? rpc_queue_new(meta->caller.rpc, &feed->queue)
+                             : -ENOMEM;
 
     if (rc != 0) {
         free(feed);
@@ -33,7 +33,7 @@ int feed_open(struct meta_client *meta,
         return rc;
     }
     feed->config = *config;
-    feed->config.cursor = NULL;
+    feed->config.cursor = nullptr;
     feed->meta = meta;
     feed->session = session;
     feed->n_shards = (uint32_t)meta_client_n_shards(meta);
@@ -43,12 +43,12 @@ int feed_open(struct meta_client *meta,
 
         gabion__feed_position__init(&shard->passed);
         shard->is_behind = true;
-        shard->is_new = config->cursor == NULL && i < feed->n_shards;
+        shard->is_new = config->cursor == nullptr && i < feed->n_shards;
         shard->passed.epoch = shard->is_new ? FEED_EPOCH_LOST : 0;
         shard->fetched = shard->passed;
     }
-    rc = config->cursor != NULL ? feed_cursor_load(feed, config->cursor, msg)
-                                : 0;
+    rc = config->cursor != nullptr ? feed_cursor_load(feed, config->cursor, msg)
+                                   : 0;
     if (rc != 0) {
         feed_close(feed);
         return rc;
@@ -67,7 +67,7 @@ int fs_open_feed(struct client *client,
 
 void feed_close(struct feed *feed)
 {
-    if (feed != NULL) {
+    if (feed != nullptr) {
         rpc_queue_free(feed->queue);
         feed_shards_close(feed);
         feed_paths_clear(feed);
@@ -82,7 +82,7 @@ static bool has_records(const struct feed *feed)
     bool has = false;
 
     for (uint32_t i = 0; i < feed->n_shards; i++) {
-        has = has || feed_shard_head(&feed->shards[i]) != NULL;
+        has = has || feed_shard_head(&feed->shards[i]) != nullptr;
     }
     return has;
 }
@@ -93,7 +93,7 @@ static void follow_map(struct feed *feed)
 {
     const struct meta_client *meta = feed->meta;
 
-    if (meta->fetch_map != NULL && feed->map_version != 0 &&
+    if (meta->fetch_map != nullptr && feed->map_version != 0 &&
         (feed->fetched_version != feed->map_version ||
          clock_mono_ms() >= feed->fetched_ms + MAP_MS)) {
         meta->fetch_map(meta->fetch_context);
@@ -174,7 +174,7 @@ bool feed_has_reached(const struct feed *feed, int64_t time_ms)
         const struct feed_shard *shard = &feed->shards[i];
         const struct feed_item *head = feed_shard_head(shard);
 
-        has_reached = head != NULL
+        has_reached = head != nullptr
                           ? head->complete_ms >= time_ms
                           : !shard->is_behind || shard->complete_ms >= time_ms;
     }

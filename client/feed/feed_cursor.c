@@ -40,7 +40,7 @@ char *feed_cursor(const struct feed *feed)
     sum = sum_of(bytes, size);
     memcpy(&bytes[size], &sum, sizeof sum);
     text = malloc(ENCODING_HEX_SIZE(size + sizeof sum));
-    if (text != NULL) {
+    if (text != nullptr) {
         encoding_to_hex(bytes, size + sizeof sum, text);
     }
     return text;
@@ -55,13 +55,13 @@ static Gabion__FeedCursor *decode(const char *text)
 
     if (size <= sizeof sum || size > sizeof bytes ||
         encoding_from_hex(text, size, bytes) != 0) {
-        return NULL;
+        return nullptr;
     }
     size -= sizeof sum;
     memcpy(&sum, &bytes[size], sizeof sum);
     return sum == sum_of(bytes, size)
-               ? gabion__feed_cursor__unpack(NULL, size, bytes)
-               : NULL;
+               ? gabion__feed_cursor__unpack(nullptr, size, bytes)
+               : nullptr;
 }
 
 int feed_cursor_load(struct feed *feed, const char *text, struct errmsg *msg)
@@ -69,7 +69,7 @@ int feed_cursor_load(struct feed *feed, const char *text, struct errmsg *msg)
     Gabion__FeedCursor *cursor = decode(text);
     int rc = -EINVAL;
 
-    if (cursor == NULL || cursor->n_position > SHARDS_MAX) {
+    if (cursor == nullptr || cursor->n_position > SHARDS_MAX) {
         errmsg_set(msg, "the cursor is damaged");
     } else if (cursor->cluster != feed->meta->cluster) {
         errmsg_set(msg, "the cursor belongs to another cluster");
@@ -83,7 +83,7 @@ int feed_cursor_load(struct feed *feed, const char *text, struct errmsg *msg)
         }
         rc = 0;
     }
-    gabion__feed_cursor__free_unpacked(cursor, NULL);
+    gabion__feed_cursor__free_unpacked(cursor, nullptr);
     return rc;
 }
 
@@ -95,18 +95,18 @@ bool feed_is_before(const struct feed *feed,
     Gabion__FeedCursor *other = decode(cursor);
     bool is_before;
 
-    assert(item != NULL && event->kind != FEED_GAP);
-    is_before = other != NULL && event->shard < other->n_position &&
+    assert(item != nullptr && event->kind != FEED_GAP);
+    is_before = other != nullptr && event->shard < other->n_position &&
                 other->position[event->shard]->epoch == item->epoch &&
                 other->position[event->shard]->offset >= event->position;
-    gabion__feed_cursor__free_unpacked(other, NULL);
+    gabion__feed_cursor__free_unpacked(other, nullptr);
     return is_before;
 }
 
 bool feed_has_passed(const struct feed *feed, const char *cursor)
 {
     Gabion__FeedCursor *other = decode(cursor);
-    size_t n = other != NULL ? other->n_position : 0;
+    size_t n = other != nullptr ? other->n_position : 0;
     bool has_passed = true;
 
     for (size_t i = 0; has_passed && i < n && i < SHARDS_MAX; i++) {
@@ -115,6 +115,6 @@ bool feed_has_passed(const struct feed *feed, const char *cursor)
         has_passed = passed->epoch != other->position[i]->epoch ||
                      passed->offset >= other->position[i]->offset;
     }
-    gabion__feed_cursor__free_unpacked(other, NULL);
+    gabion__feed_cursor__free_unpacked(other, nullptr);
     return has_passed;
 }

@@ -14,8 +14,8 @@
 static int visit(struct feed_visitor *visitor, const struct feed_event *event)
 {
     assert(visitor->rc == 0);
-    assert((event->at.path == NULL) == (event->kind == FEED_GAP));
-    assert((event->from.path != NULL) == (event->kind == FEED_MOVE));
+    assert((event->at.path == nullptr) == (event->kind == FEED_GAP));
+    assert((event->from.path != nullptr) == (event->kind == FEED_MOVE));
     assert(!event->is_complete || event->kind == FEED_CREATE);
     assert(!event->is_moved || event->kind == FEED_CREATE ||
            event->kind == FEED_DELETE);
@@ -32,7 +32,7 @@ static struct feed_name name_of(const Gabion__FeedRecord *record,
     const char *slash = strrchr(path, '/');
 
     return (struct feed_name){ .parent = path[0] != '\0' ? record->parent : 0,
-                               .name = slash != NULL ? slash + 1 : path,
+                               .name = slash != nullptr ? slash + 1 : path,
                                .path = path };
 }
 
@@ -52,15 +52,15 @@ static int find_path(struct feed *feed,
     const bool is_sealed = (record->flags & RECORD_IS_SEALED) != 0;
     int rc;
 
-    *ret_path = NULL;
+    *ret_path = nullptr;
     if (is_entry ? is_sealed || is_of_conversion(record)
                  : is_sealed && !feed->config.wants_internal) {
         return 0;
     }
     rc = feed_paths_find(feed, source, ret_path);
-    if (*ret_path != NULL && temporary_name_is_in(*ret_path)) {
+    if (*ret_path != nullptr && temporary_name_is_in(*ret_path)) {
         free(*ret_path);
-        *ret_path = NULL;
+        *ret_path = nullptr;
     }
     return rc;
 }
@@ -133,7 +133,7 @@ static int visit_entries(const struct feed *feed,
     int rc = 0;
 
     assert(n < 2 || entries[0].record->ino == 0 || entries[1].record->ino != 0);
-    if (n == 2 && paths[0] != NULL && paths[1] != NULL &&
+    if (n == 2 && paths[0] != nullptr && paths[1] != nullptr &&
         entries[0].record->ino == 0) {
         event = event_of_entry(feed, entries[1], paths[1]);
         event.kind = FEED_MOVE;
@@ -143,7 +143,7 @@ static int visit_entries(const struct feed *feed,
         return visit(visitor, &event);
     }
     for (size_t i = 0; rc == 0 && i < n; i++) {
-        if (paths[i] == NULL) {
+        if (paths[i] == nullptr) {
             continue;
         }
         event = event_of_entry(feed, entries[i], paths[i]);
@@ -174,7 +174,7 @@ static int emit_entries(struct feed *feed,
                         struct feed_visitor *visitor)
 {
     struct feed_source entries[2];
-    char *paths[2] = { NULL, NULL };
+    char *paths[2] = { nullptr, nullptr };
     bool is_wanted = false;
     size_t n_entries = 0;
     int rc = 0;
@@ -204,8 +204,9 @@ static int emit_entries(struct feed *feed,
         rc = visit_entries(feed, entries, paths, n_entries, visitor);
     }
     for (size_t i = 0; rc == 0 && i < n_entries; i++) {
-        rc = paths[i] != NULL && refills_directory(entries[i].record) ? -ERANGE
-                                                                      : 0;
+        rc = paths[i] != nullptr && refills_directory(entries[i].record)
+                 ? -ERANGE
+                 : 0;
     }
     free(paths[0]);
     free(paths[1]);
@@ -222,12 +223,12 @@ static int emit_inode(struct feed *feed,
     } kinds[] = { { RECORD_HAS_DATA, FEED_MODIFY },
                   { RECORD_HAS_ATTR | RECORD_IS_SEALED, FEED_ATTRIB },
                   { RECORD_IS_CLOSED, FEED_CLOSE_WRITE } };
-    char *path = NULL;
+    char *path = nullptr;
     int rc =
         feed_wants(feed, source.record) ? find_path(feed, source, &path) : 0;
 
     for (size_t i = 0;
-         rc == 0 && path != NULL && i < sizeof kinds / sizeof *kinds; i++) {
+         rc == 0 && path != nullptr && i < sizeof kinds / sizeof *kinds; i++) {
         if ((source.record->flags & kinds[i].flag) != 0) {
             struct feed_event event = event_of(feed, source, path);
 

@@ -38,8 +38,8 @@ struct feed_later *feed_later_new(struct feed *feed)
 {
     struct feed_later *later = calloc(1, sizeof *later);
 
-    if (later == NULL) {
-        return NULL;
+    if (later == nullptr) {
+        return nullptr;
     }
     later->feed = feed;
     for (uint32_t i = 0; i < SHARDS_MAX; i++) {
@@ -50,7 +50,7 @@ struct feed_later *feed_later_new(struct feed *feed)
 
 void feed_later_free(struct feed_later *later)
 {
-    if (later == NULL) {
+    if (later == nullptr) {
         return;
     }
     assert(later->names.n_entries == later->parents.n_entries);
@@ -85,14 +85,14 @@ static int add_entry(struct feed_later *later, const Gabion__FeedRecord *record)
     const ProtobufCBinaryData name = record->name;
     struct changed_name *changed;
 
-    if (validate_name(&name, NULL) != 0) {
+    if (validate_name(&name, nullptr) != 0) {
         return -EPROTO;
     }
     if (has_name(later, record->parent, name)) {
         return 0;
     }
     changed = calloc(1, sizeof *changed + name.len + 1);
-    if (changed == NULL) {
+    if (changed == nullptr) {
         return -ENOMEM;
     }
     changed->parent = record->parent;
@@ -134,11 +134,11 @@ static int fetch_page(struct feed_later *later,
     struct meta_call call = { .shard = shard,
                               RPC_CALL(rpc_meta_read_feed, &request),
                               .deadline_ms = clock_mono_ms() + CALL_MS };
-    ProtobufCMessage *message = NULL;
+    ProtobufCMessage *message = nullptr;
     int rc = meta_call_run(&feed->meta->caller, &call, &message);
     Gabion__ReadFeedReply *reply = (void *)message;
 
-    rc = rc == 0 && reply->next == NULL ? -EPROTO : rc;
+    rc = rc == 0 && reply->next == nullptr ? -EPROTO : rc;
     for (size_t i = 0; rc == 0 && !reply->has_gap && i < reply->n_record; i++) {
         const Gabion__FeedRecord *record = reply->record[i];
 
@@ -155,7 +155,7 @@ static int fetch_page(struct feed_later *later,
         later->fetched[shard].offset = reply->next->offset;
         *ret_has_more = reply->has_more;
     }
-    gabion__read_feed_reply__free_unpacked(reply, NULL);
+    gabion__read_feed_reply__free_unpacked(reply, nullptr);
     return rc;
 }
 

@@ -27,7 +27,8 @@ static bool awaits_source(const struct feed *feed, const struct feed_item *item)
     const Gabion__FeedRecord *record = item->record;
     const Gabion__FeedPosition *passed;
 
-    if (record == NULL || record->kind != GABION__RECORD_KIND__RECORD_SLOTS) {
+    if (record == nullptr ||
+        record->kind != GABION__RECORD_KIND__RECORD_SLOTS) {
         return false;
     }
     passed = &feed->shards[record->source].passed;
@@ -45,10 +46,10 @@ static uint32_t find_earliest(const struct feed *feed)
         const struct feed_item *item = feed_shard_head(&feed->shards[i]);
         int64_t time_ns;
 
-        if (item == NULL || awaits_source(feed, item)) {
+        if (item == nullptr || awaits_source(feed, item)) {
             continue;
         }
-        time_ns = item->record != NULL ? item->record->time_ns : INT64_MIN;
+        time_ns = item->record != nullptr ? item->record->time_ns : INT64_MIN;
         if (earliest == NO_SHARD || time_ns < earliest_ns) {
             earliest = i;
             earliest_ns = time_ns;
@@ -59,7 +60,7 @@ static uint32_t find_earliest(const struct feed *feed)
 
 static uint64_t tie_of(const struct feed_item *item)
 {
-    return item->record != NULL ? item->record->tie : 0;
+    return item->record != nullptr ? item->record->tie : 0;
 }
 
 static bool is_shared(uint64_t tie)
@@ -112,7 +113,7 @@ static size_t list_op(const struct feed *feed,
 
     if (tie == 0) {
         ret_sources[0] = (struct feed_source){ head->record, number };
-        return head->record != NULL;
+        return head->record != nullptr;
     }
     for (uint32_t i = 0; i < feed->n_shards; i++) {
         const struct feed_shard *shard = &feed->shards[i];
@@ -150,7 +151,7 @@ static bool has_link(const struct feed *feed, uint64_t tie, uint64_t ino)
         for (size_t j = shard->first; j < shard->end; j++) {
             const Gabion__FeedRecord *record = shard->items[j].record;
 
-            if (record != NULL && record->tie == tie &&
+            if (record != nullptr && record->tie == tie &&
                 record->kind == GABION__RECORD_KIND__RECORD_LINK &&
                 (record->old_ino == ino || record->ino == ino)) {
                 return true;
@@ -203,7 +204,7 @@ static bool awaits_rest(const struct feed *feed, const struct feed_item *item)
         if (has_tie_ahead(shard, tie_of(item))) {
             return false;
         }
-        is_awaited |= feed_shard_head(shard) == NULL &&
+        is_awaited |= feed_shard_head(shard) == nullptr &&
                       shard->complete_ms < item->received_ms;
     }
     return is_awaited;
@@ -214,7 +215,7 @@ static bool awaits_shards(const struct feed *feed, const struct feed_item *item)
     for (uint32_t i = 0; i < feed->n_shards; i++) {
         const struct feed_shard *shard = &feed->shards[i];
 
-        if (feed_shard_head(shard) == NULL &&
+        if (feed_shard_head(shard) == nullptr &&
             feed_shard_is_awaited(feed, shard, item->received_ms)) {
             return true;
         }
@@ -239,7 +240,7 @@ static void pop_gaps(struct feed *feed)
     for (uint32_t i = 0; i < feed->n_shards; i++) {
         const struct feed_item *head = feed_shard_head(&feed->shards[i]);
 
-        if (head != NULL && head->record == NULL) {
+        if (head != nullptr && head->record == nullptr) {
             feed_shard_pop(&feed->shards[i]);
         }
     }
@@ -251,10 +252,10 @@ static void report_passed(const struct feed *feed,
     const struct feed_config *config = &feed->config;
     const bool is_entry = record->kind == GABION__RECORD_KIND__RECORD_ENTRY;
 
-    if (config->passed != NULL && is_entry) {
+    if (config->passed != nullptr && is_entry) {
         config->passed(config->context, record->parent, record->time_ns);
     }
-    if (config->passed != NULL && S_ISDIR(record->type)) {
+    if (config->passed != nullptr && S_ISDIR(record->type)) {
         config->passed(config->context, record->ino, record->time_ns);
     }
 }
@@ -273,12 +274,12 @@ int feed_merge_next(struct feed *feed, struct feed_visitor *visitor)
     }
     number = follow_ties(feed, number);
     head = feed_shard_head(&feed->shards[number]);
-    assert(head != NULL && !awaits_source(feed, head));
+    assert(head != nullptr && !awaits_source(feed, head));
     tie = tie_of(head);
     n = list_op(feed, number, sources);
-    assert((n == 0) == (head->record == NULL));
+    assert((n == 0) == (head->record == nullptr));
     if (awaits_shards(feed, head) ||
-        (is_shared(tie) && hash_table_find(&feed->ties, tie) == NULL &&
+        (is_shared(tie) && hash_table_find(&feed->ties, tie) == nullptr &&
          !(has_all_entries(sources, n) && has_all_links(feed, sources, n)) &&
          awaits_rest(feed, head))) {
         return -ENODATA;

@@ -23,7 +23,7 @@ static struct open_file *find(const struct feed *feed, uint64_t ino)
 
 static bool is_own(const struct feed *feed, const Gabion__FeedRecord *record)
 {
-    return feed->session != NULL &&
+    return feed->session != nullptr &&
            (record->client == session_writer(feed->session) ||
             record->client == session_number(feed->session));
 }
@@ -33,14 +33,14 @@ bool feed_is_own(const struct feed *feed, const Gabion__FeedRecord *record)
 {
     const struct open_file *file = (record->flags & RECORD_IS_CLOSED) != 0
                                        ? find(feed, record->ino)
-                                       : NULL;
+                                       : nullptr;
 
-    return is_own(feed, record) && (file == NULL || !file->is_foreign);
+    return is_own(feed, record) && (file == nullptr || !file->is_foreign);
 }
 
 bool feed_is_open(const struct feed *feed, uint64_t ino)
 {
-    return find(feed, ino) != NULL;
+    return find(feed, ino) != nullptr;
 }
 
 void feed_open_files_clear(struct feed *feed)
@@ -58,7 +58,7 @@ static struct open_file *add(struct feed *feed, uint64_t ino)
     if (feed->open_files.n_entries >= OPEN_FILES_MAX) {
         feed_open_files_clear(feed);
     }
-    if (file != NULL) {
+    if (file != nullptr) {
         hash_table_insert(&feed->open_files, &file->link, hash_u64(ino));
     }
     return file;
@@ -72,12 +72,12 @@ void feed_open_files_pass(struct feed *feed, const Gabion__FeedRecord *record)
         0;
     struct open_file *file = find(feed, record->ino);
 
-    if (is_closed && file != NULL) {
+    if (is_closed && file != nullptr) {
         hash_table_remove(&feed->open_files, &file->link);
         free(file);
     } else if (!is_closed && is_changed && S_ISREG(record->type)) {
-        file = file != NULL ? file : add(feed, record->ino);
-        if (file != NULL) {
+        file = file != nullptr ? file : add(feed, record->ino);
+        if (file != nullptr) {
             file->is_foreign |= !is_own(feed, record);
         }
     }
@@ -89,8 +89,8 @@ void feed_open_files_link(struct feed *feed, const Gabion__FeedRecord *record)
     struct open_file *file;
 
     if (record->kind == GABION__RECORD_KIND__RECORD_LINK &&
-        (record->flags & RECORD_IS_OPEN) != 0 && find(feed, ino) == NULL &&
-        (file = add(feed, ino)) != NULL) {
+        (record->flags & RECORD_IS_OPEN) != 0 && find(feed, ino) == nullptr &&
+        (file = add(feed, ino)) != nullptr) {
         file->is_foreign = true;
     }
 }

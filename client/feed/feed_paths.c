@@ -57,7 +57,7 @@ static void forget(struct feed *feed, uint64_t ino)
 {
     struct known_name *known = find(feed, ino);
 
-    if (known != NULL) {
+    if (known != nullptr) {
         hash_table_remove(&feed->names, &known->link);
         free(known);
     }
@@ -73,7 +73,7 @@ static int learn(struct feed *feed,
     struct known_name *known = calloc(1, sizeof *known + name->len + 1);
 
     forget(feed, ino);
-    if (known == NULL) {
+    if (known == nullptr) {
         return -ENOMEM;
     }
     known->parent = parent;
@@ -92,7 +92,7 @@ void feed_paths_clear(struct feed *feed)
     }
     hash_table_close(&feed->names);
     free(feed->moves);
-    feed->moves = NULL;
+    feed->moves = nullptr;
     feed->n_moves = 0;
 }
 
@@ -109,7 +109,7 @@ void feed_paths_pass(struct feed *feed,
         const Gabion__FeedRecord *record = sources[i].record;
         const struct known_name *known = find(feed, record->old_ino);
 
-        if (known != NULL && known->parent == record->parent &&
+        if (known != nullptr && known->parent == record->parent &&
             wire_is_text(&record->name, known->text)) {
             forget(feed, record->old_ino);
             lost[lost[0] != 0] = record->old_ino;
@@ -142,7 +142,7 @@ bool feed_wants(const struct feed *feed, const Gabion__FeedRecord *record)
     if (config->skips_own && feed_is_own(feed, record)) {
         return false;
     }
-    return config->is_wanted == NULL || is_gap(record) ||
+    return config->is_wanted == nullptr || is_gap(record) ||
            (record->ino != 0 &&
             config->is_wanted(config->context, record->parent, record->ino)) ||
            (record->old_ino != 0 &&
@@ -152,7 +152,7 @@ bool feed_wants(const struct feed *feed, const Gabion__FeedRecord *record)
 
 static bool is_usable(const struct feed *feed, const struct known_name *known)
 {
-    return known != NULL &&
+    return known != nullptr &&
            (known->until_ms == 0 || feed->polled_ms < known->until_ms);
 }
 
@@ -247,7 +247,7 @@ static const struct known_name *get_walked(const struct feed *feed,
 {
     const struct known_name *known = find(feed, ino);
 
-    assert(known != NULL);
+    assert(known != nullptr);
     return known;
 }
 
@@ -268,8 +268,8 @@ static char *join_path(const struct feed *feed,
         at += strlen(known->text) + 1;
     }
     path = calloc(1, at + name.len + 1);
-    if (path == NULL) {
-        return NULL;
+    if (path == nullptr) {
+        return nullptr;
     }
     memcpy(&path[at], name.data, name.len);
     for (uint64_t ino = record->parent; ino != root; ino = known->parent) {
@@ -293,7 +293,7 @@ static int call_shard(struct feed *feed,
     struct meta_call call = { .shard = request->shard,
                               RPC_CALL(rpc_meta_read_feed_names, request),
                               .deadline_ms = clock_mono_ms() + CALL_MS };
-    ProtobufCMessage *message = NULL;
+    ProtobufCMessage *message = nullptr;
     bool is_sound = meta_call_run(&feed->meta->caller, &call, &message) == 0;
     Gabion__ReadFeedNamesReply *reply = *ret_reply = (void *)message;
 
@@ -305,7 +305,7 @@ static int call_shard(struct feed *feed,
         is_sound =
             name->ino == asked->ino &&
             (asked->parent == 0 || name->parent == asked->parent) &&
-            (name->name.len == 0 || validate_name(&name->name, NULL) == 0);
+            (name->name.len == 0 || validate_name(&name->name, nullptr) == 0);
     }
     return is_sound ? 0 : -EAGAIN;
 }
@@ -352,10 +352,11 @@ static int note_moves(struct feed *feed,
                                   .source = arrival->source };
 
         if (SEARCH(feed->moves, feed->n_moves, by_number,
-                   .number = move.number) != NULL) {
+                   .number = move.number) != nullptr) {
             continue;
         }
-        if (move.source >= feed->n_shards || arrival->source_position == NULL ||
+        if (move.source >= feed->n_shards ||
+            arrival->source_position == nullptr ||
             arrival->slots.len != sizeof move.slots) {
             return -EAGAIN;
         }
@@ -410,7 +411,7 @@ static int ask_shard(struct feed *feed,
             rc = learn(feed, name->ino, name->parent, &name->name, 0);
         }
     }
-    gabion__read_feed_names_reply__free_unpacked(reply, NULL);
+    gabion__read_feed_names_reply__free_unpacked(reply, nullptr);
     return rc == 0 && !has_advanced ? -EAGAIN : rc;
 }
 
@@ -440,7 +441,7 @@ static int look_back(struct feed *feed,
                                          &name->name, clock_mono_ms() + PAST_MS)
                                  : -ERANGE;
         }
-        gabion__read_feed_names_reply__free_unpacked(reply, NULL);
+        gabion__read_feed_names_reply__free_unpacked(reply, nullptr);
     }
     return rc;
 }
@@ -457,11 +458,11 @@ static size_t add_questions(const struct feed *feed,
     for (size_t i = shard->first; i < shard->end && n < FEED_INODES_MAX; i++) {
         const struct feed_source source = { shard->items[i].record, number };
 
-        if (source.record != NULL &&
+        if (source.record != nullptr &&
             source.record->kind != GABION__RECORD_KIND__RECORD_LINK &&
             source.record->ino != feed->config.root &&
             walk(feed, source, &questions[n]) == -ENOENT &&
-            find(feed, questions[n].name.ino) == NULL &&
+            find(feed, questions[n].name.ino) == nullptr &&
             feed_wants(feed, source.record)) {
             questions[n].rank = n;
             n++;
@@ -482,7 +483,7 @@ static int answer(struct feed *feed, uint32_t shard, struct question question)
     size_t n;
     int rc = 0;
 
-    if (questions == NULL) {
+    if (questions == nullptr) {
         return -ENOMEM;
     }
     questions[0] = question;
@@ -531,7 +532,7 @@ static size_t exclude_links(struct feed *feed,
         const Gabion__FeedRecord *link = shard->items[i].record;
         const struct known_name *known = find(feed, record->ino);
 
-        if (link == NULL || link->kind != record->kind ||
+        if (link == nullptr || link->kind != record->kind ||
             link->ino != record->ino || link->name.len == 0 ||
             link->flags != record->flags || link->time_ns != record->time_ns ||
             size + link->name.len >= LINKS_SIZE) {
@@ -540,7 +541,7 @@ static size_t exclude_links(struct feed *feed,
         if (link->parent != record->parent) {
             continue;
         }
-        if (known != NULL && wire_is_text(&link->name, known->text)) {
+        if (known != nullptr && wire_is_text(&link->name, known->text)) {
             forget(feed, record->ino);
         }
         memcpy(&ret_list[size], link->name.data, link->name.len);
@@ -559,10 +560,10 @@ int feed_paths_find(struct feed *feed,
     size_t links_size;
     int rc;
 
-    *ret_path = NULL;
+    *ret_path = nullptr;
     if (is_of_root(feed, source.record)) {
         *ret_path = strdup("");
-        return *ret_path != NULL ? 0 : -ENOMEM;
+        return *ret_path != nullptr ? 0 : -ENOMEM;
     }
     if (source.record->parent == 0) {
         return -ERANGE;
@@ -581,5 +582,5 @@ int feed_paths_find(struct feed *feed,
         return rc == -EXDEV ? 0 : -ERANGE;
     }
     *ret_path = join_path(feed, source.record);
-    return *ret_path != NULL ? 0 : -ENOMEM;
+    return *ret_path != nullptr ? 0 : -ENOMEM;
 }

@@ -51,7 +51,7 @@ const char *feed_host(const struct feed *feed, uint64_t client)
         HASH_ENTRY(hash_table_find(&feed->hosts, hash_u64(client)),
                    struct feed_host, link);
 
-    return host != NULL ? host->text : "";
+    return host != nullptr ? host->text : "";
 }
 
 static void clear_hosts(struct feed *feed)
@@ -66,11 +66,11 @@ static void add_host(struct feed *feed, const Gabion__FeedClient *client)
 {
     size_t size = strlen(client->host) + 1;
     struct feed_host *host =
-        hash_table_find(&feed->hosts, hash_u64(client->id)) == NULL
+        hash_table_find(&feed->hosts, hash_u64(client->id)) == nullptr
             ? malloc(sizeof *host + size)
-            : NULL;
+            : nullptr;
 
-    if (host != NULL) {
+    if (host != nullptr) {
         memcpy(host->text, client->host, size);
         hash_table_insert(&feed->hosts, &host->link, hash_u64(client->id));
     }
@@ -80,7 +80,7 @@ static void add_host(struct feed *feed, const Gabion__FeedClient *client)
 
 const struct feed_item *feed_shard_head(const struct feed_shard *shard)
 {
-    return shard->first < shard->end ? &shard->items[shard->first] : NULL;
+    return shard->first < shard->end ? &shard->items[shard->first] : nullptr;
 }
 
 void feed_shard_pop(struct feed_shard *shard)
@@ -90,7 +90,7 @@ void feed_shard_pop(struct feed_shard *shard)
     assert(shard->first <= shard->end);
     shard->passed.epoch = item->epoch;
     shard->passed.offset = item->offset;
-    gabion__feed_record__free_unpacked(item->record, NULL);
+    gabion__feed_record__free_unpacked(item->record, nullptr);
     if (shard->first == shard->end) {
         shard->passed = shard->fetched;
     }
@@ -104,7 +104,7 @@ void feed_shards_close(struct feed *feed)
         if (shard->is_polling) {
             rpc_call_clear(&shard->poll.rpc);
         }
-        while (feed_shard_head(shard) != NULL) {
+        while (feed_shard_head(shard) != nullptr) {
             feed_shard_pop(shard);
         }
         free(shard->items);
@@ -124,11 +124,12 @@ static void check_queue(const struct feed_shard *shard)
 static bool is_valid(const Gabion__FeedRecord *record)
 {
     if (record->kind == GABION__RECORD_KIND__RECORD_SLOTS) {
-        return record->source < SHARDS_MAX && record->source_position != NULL;
+        return record->source < SHARDS_MAX &&
+               record->source_position != nullptr;
     }
     return (record->kind != GABION__RECORD_KIND__RECORD_ENTRY &&
             record->name.len == 0) ||
-           validate_name(&record->name, NULL) == 0;
+           validate_name(&record->name, nullptr) == 0;
 }
 
 /* Take the reply's records. Errors: -EPROTO, -ENOMEM */
@@ -137,7 +138,7 @@ static int enqueue(struct feed_shard *shard, Gabion__ReadFeedReply *reply)
     const Gabion__FeedPosition *next = reply->next;
     const int64_t now_ms = clock_mono_ms();
     size_t n = shard->end - shard->first;
-    bool is_sound = next != NULL && next->epoch > FEED_EPOCH_LOST;
+    bool is_sound = next != nullptr && next->epoch > FEED_EPOCH_LOST;
 
     for (size_t i = 0; i < reply->n_record; i++) {
         is_sound = is_sound && is_valid(reply->record[i]);
@@ -149,14 +150,15 @@ static int enqueue(struct feed_shard *shard, Gabion__ReadFeedReply *reply)
     memmove(shard->items, &shard->items[shard->first],
             n * sizeof *shard->items);
     if (reply->has_gap) {
-        shard->items[n++] = (struct feed_item){ NULL, next->epoch, next->offset,
-                                                now_ms, shard->complete_ms };
+        shard->items[n++] =
+            (struct feed_item){ nullptr, next->epoch, next->offset, now_ms,
+                                shard->complete_ms };
     }
     for (size_t i = 0; !reply->has_gap && i < reply->n_record; i++) {
         shard->items[n++] = (struct feed_item){ reply->record[i], next->epoch,
                                                 reply->record[i]->next, now_ms,
                                                 shard->complete_ms };
-        reply->record[i] = NULL;
+        reply->record[i] = nullptr;
     }
     shard->first = 0;
     shard->end = n;
@@ -214,7 +216,7 @@ static void start_poll(struct feed *feed, uint32_t number)
     struct feed_shard *shard = &feed->shards[number];
     const Gabion__ReadFeedRequest request =
         READ_FEED_REQUEST(.cluster = feed->meta->cluster, .shard = number,
-                          .from = shard->is_new ? NULL : &shard->fetched,
+                          .from = shard->is_new ? nullptr : &shard->fetched,
                           .wait_ms = shard->is_behind || shard->n_failures > 0
                                          ? 0
                                          : WAIT_MS,
@@ -227,7 +229,7 @@ static void start_poll(struct feed *feed, uint32_t number)
     };
     meta_call_start(&feed->meta->caller, feed->queue, &shard->poll,
                     clock_mono_ms() + CALL_MS);
-    shard->poll.call.request = NULL;
+    shard->poll.call.request = nullptr;
     shard->is_polling = true;
     shard->asked_ms = shard->asked_ms != 0 ? shard->asked_ms : clock_mono_ms();
 }
@@ -265,12 +267,12 @@ static int end_poll(struct feed *feed, struct feed_shard *shard)
 {
     bool at_once = meta_call_conclude(feed->meta->caller.routes, &shard->poll);
     Gabion__ReadFeedReply *reply = (void *)shard->poll.reply;
-    int rc = reply != NULL ? take_reply(feed, shard, reply) : shard->poll.rc;
+    int rc = reply != nullptr ? take_reply(feed, shard, reply) : shard->poll.rc;
     int64_t pause_ms;
 
     assert(shard->is_polling);
     shard->is_polling = false;
-    gabion__read_feed_reply__free_unpacked(reply, NULL);
+    gabion__read_feed_reply__free_unpacked(reply, nullptr);
     if (rc == 0) {
         return 0;
     }

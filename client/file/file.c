@@ -17,8 +17,8 @@ static struct file *new_file(struct file_store *store, uint64_t ino)
 {
     struct file *file = calloc(1, sizeof *file);
 
-    if (file == NULL) {
-        return NULL;
+    if (file == nullptr) {
+        return nullptr;
     }
     file->store = store;
     file->ino = ino;
@@ -37,9 +37,9 @@ static struct file *new_file(struct file_store *store, uint64_t ino)
     file->log.env = &store->env;
     file->log.pool = file_pool(file);
     file->log.put_error = &file->put_error;
-    (void)pthread_mutex_init(&file->order.flush_lock, NULL);
-    (void)pthread_mutex_init(&file->lock, NULL);
-    (void)pthread_cond_init(&file->view.changed, NULL);
+    (void)pthread_mutex_init(&file->order.flush_lock, nullptr);
+    (void)pthread_mutex_init(&file->lock, nullptr);
+    (void)pthread_cond_init(&file->view.changed, nullptr);
     return file;
 }
 
@@ -65,9 +65,9 @@ static struct file *get(struct file_store *store, uint64_t ino, bool may_create)
     struct file *file = HASH_ENTRY(
         hash_table_find(&store->files, hash_u64(ino)), struct file, link);
 
-    if (file != NULL) {
+    if (file != nullptr) {
         file->refs++;
-    } else if (may_create && (file = new_file(store, ino)) != NULL) {
+    } else if (may_create && (file = new_file(store, ino)) != nullptr) {
         hash_table_insert(&store->files, &file->link, hash_u64(ino));
     }
     return file;
@@ -76,7 +76,7 @@ static struct file *get(struct file_store *store, uint64_t ino, bool may_create)
 int file_get(struct file_store *store, uint64_t ino, struct file **ret_file)
 {
     *ret_file = get(store, ino, true);
-    return *ret_file != NULL ? 0 : -ENOMEM;
+    return *ret_file != nullptr ? 0 : -ENOMEM;
 }
 
 struct file *file_find(struct file_store *store, uint64_t ino)
@@ -94,7 +94,7 @@ void file_put(struct file *file)
 {
     bool last;
 
-    if (file == NULL) {
+    if (file == nullptr) {
         return;
     }
     (void)pthread_mutex_lock(&file->store->lock);

@@ -385,7 +385,7 @@ static int copy_bytes(struct file *source,
     uint8_t *bytes = malloc(COPY_PIECE);
     uint64_t length = MIN(range->length, COPY_MAX);
     uint64_t done = 0;
-    int rc = bytes != NULL ? 0 : -ENOMEM;
+    int rc = bytes != nullptr ? 0 : -ENOMEM;
 
     while (rc == 0 && done < length) {
         size_t n = MIN(length - done, COPY_PIECE);

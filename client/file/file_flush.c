@@ -160,7 +160,7 @@ static struct flush_result flush_alone(struct file *file,
                                        enum flush_how how)
 {
     LOCK_GUARD(&file->order.flush_lock);
-    assert(file_is_in_doubt(file) == (file->ticket != NULL));
+    assert(file_is_in_doubt(file) == (file->ticket != nullptr));
     return file_order_freeze(&file->order, last)
                ? file_flush_held(file, how, LOG_WAIT_FULL)
                : flush_result_of(0);
@@ -283,7 +283,7 @@ int file_store_commit_closed(struct file_store *store, uint64_t ino)
     bool is_due;
     int rc;
 
-    if (file == NULL) {
+    if (file == nullptr) {
         return 0;
     }
     (void)pthread_mutex_lock(&file->lock);
@@ -334,7 +334,7 @@ static void send_rest_locked(struct file *file)
 {
     struct log_object *object = file->log.current;
 
-    if (object == NULL) {
+    if (object == nullptr) {
         return;
     }
     (void)log_object_ref(object);

@@ -36,7 +36,7 @@ static int replay_write(struct file *file, const Gabion__SavedPiece *piece)
     extent.source = source_new_buffer(ledger_lend_piece(
         file_ledger(file), LEDGER_KEY(LEDGER_PIECES, piece->ino, piece->index),
         &extent.offset));
-    if (extent.source != NULL) {
+    if (extent.source != nullptr) {
         assert(extent.length == extent.source->buf->size);
         rc = extent_map_put(&file->active.map, &extent);
     }
@@ -77,7 +77,7 @@ static int replay_pieces(const Gabion__SavedMount *saved,
         Gabion__SavedPiece *const *piece =
             SEARCH(saved->piece, saved->n_piece, by_position, &key);
 
-        if (piece == NULL) {
+        if (piece == nullptr) {
             return -EBADMSG;
         }
         file->recorded.active_size += (*piece)->data.len;
@@ -122,14 +122,14 @@ static struct file_basis load_basis(const Gabion__SavedBasis *saved)
 static void load_members(struct pending *pending,
                          const Gabion__SavedPending *saved)
 {
-    if (saved->set != NULL) {
+    if (saved->set != nullptr) {
         pending->set = (struct file_set){ .valid = saved->set->valid,
                                           .mode = saved->set->mode,
                                           .uid = saved->set->uid,
                                           .gid = saved->set->gid,
                                           .atime_ns = saved->set->atime_ns };
     }
-    if (saved->late != NULL) {
+    if (saved->late != nullptr) {
         pending->basis = load_basis(saved->late);
     }
     pending->end = saved->end;
@@ -195,7 +195,7 @@ static int load_ticket(const struct loading *loading,
     Gabion__SavedOutcome unsent = GABION__SAVED_OUTCOME__INIT;
 
     for (size_t i = 0; i < loading->saved->n_outcome; i++) {
-        if (loading->tickets[i] != NULL &&
+        if (loading->tickets[i] != nullptr &&
             loading->saved->outcome[i]->id == commit) {
             *ret_ticket = commit_ticket_ref(loading->tickets[i]);
             return 0;
@@ -292,7 +292,7 @@ static int load_data(const struct loading *loading,
     file->recorded = (struct file_recorded){ .first = saved->first_piece,
                                              .split = saved->first_piece,
                                              .end = saved->first_piece };
-    if (saved->flushing != NULL) {
+    if (saved->flushing != nullptr) {
         rc = load_flushing_locked(loading, file, saved);
     }
     return rc != 0 ? rc
@@ -349,7 +349,7 @@ int file_store_load(struct file_store *store, const Gabion__SavedMount *saved)
     int rc = 0;
 
     file_store_stop(store);
-    store->writeback = (struct worker){ .name = NULL };
+    store->writeback = (struct worker){ .name = nullptr };
     erase_unused_pieces(&loading);
     for (size_t i = 0; rc == 0 && i < saved->n_outcome; i++) {
         if (saved->outcome[i]->step == 0) {
@@ -371,7 +371,7 @@ static struct growing_file describe_growth(struct file *file)
                                     .growth = file_growth(file) };
 
     LOCK_GUARD(&file->lock);
-    if (file->origin != NULL) {
+    if (file->origin != nullptr) {
         growing.parent = file->origin->parent;
         growing.uid = file->origin->uid;
         growing.gid = file->origin->gid;
@@ -385,15 +385,15 @@ int file_store_list_growing(struct file_store *store,
 {
     struct file_list list = file_list_collect(store, FILES_ALL_DIRTY);
     struct growing_file *files =
-        list.files != NULL ? calloc(list.n + 1, sizeof *files) : NULL;
+        list.files != nullptr ? calloc(list.n + 1, sizeof *files) : nullptr;
     size_t n = 0;
 
-    for (size_t i = 0; files != NULL && i < list.n; i++) {
+    for (size_t i = 0; files != nullptr && i < list.n; i++) {
         files[n] = describe_growth(list.files[i]);
         n += files[n].growth > 0;
     }
     file_list_release(list);
     *ret_files = files;
     *ret_n = n;
-    return files != NULL ? 0 : -ENOMEM;
+    return files != nullptr ? 0 : -ENOMEM;
 }

@@ -121,7 +121,7 @@ struct file_list file_list_collect(struct file_store *store,
     list.files =
         calloc(widen_locked(store, &now, &wanted) + 1, sizeof(struct file *));
     TAILQ_FOREACH (order, &store->dirty, dirty_link) {
-        if (list.files != NULL && is_wanted_locked(order, &wanted, &n_due)) {
+        if (list.files != nullptr && is_wanted_locked(order, &wanted, &n_due)) {
             order->is_frozen |= order->active_since != OP_POSITION_NONE;
             list.files[list.n++] = file_ref_locked(order->file);
             list.follows_other_shard |= order->follows >= now.first &&
@@ -171,7 +171,7 @@ int file_list_written(struct file_store *store,
 
 void file_list_release(struct file_list list)
 {
-    for (size_t i = 0; list.files != NULL && i < list.n; i++) {
+    for (size_t i = 0; list.files != nullptr && i < list.n; i++) {
         file_put(list.files[i]);
     }
     free(list.files);

@@ -68,7 +68,7 @@ static void append_locked(struct file_order *order)
     order->dirty_since_ms = clock_mono_ms();
     TAILQ_INSERT_TAIL(&order->store->dirty, order, dirty_link);
     worker_wake_in(&order->store->writeback, FILE_STORE_TICK_MS);
-    if (order->store->config.dirtied != NULL) {
+    if (order->store->config.dirtied != nullptr) {
         order->store->config.dirtied(order->store->config.context);
     }
 }

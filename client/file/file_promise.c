@@ -327,7 +327,7 @@ struct flush_result file_check_destroy_locked(const struct file *file)
 bool file_store_has_promise(struct file_store *store, uint64_t ino)
 {
     struct file *file = file_find(store, ino);
-    bool has = file != NULL && file->promised > 0;
+    bool has = file != nullptr && file->promised > 0;
 
     file_put(file);
     return has;
@@ -340,7 +340,7 @@ bool file_store_is_behind(struct file_store *store,
     struct file *file = file_find(store, ino);
     bool is = false;
 
-    if (file != NULL) {
+    if (file != nullptr) {
         LOCK_GUARD(&file->lock);
         is = file->promised > 0 && file->base.data_version < version;
     }
@@ -390,7 +390,7 @@ bool file_store_has_buffered(struct file_store *store, uint64_t ino)
     struct file *file = file_find(store, ino);
     bool has = false;
 
-    if (file != NULL) {
+    if (file != nullptr) {
         LOCK_GUARD(&file->lock);
         has = is_buffered(&file->active) || is_buffered(&file->flushing);
     }
@@ -402,7 +402,7 @@ void file_store_disowned(struct file_store *store, uint64_t ino)
 {
     struct file *file = file_find(store, ino);
 
-    if (file != NULL) {
+    if (file != nullptr) {
         (void)pthread_mutex_lock(&file->lock);
         file->active.is_exclusive = !pending_is_empty(&file->active);
         file->flushing.is_exclusive = file_is_flushing(file);
@@ -439,10 +439,10 @@ void file_unlocked(struct file *file)
 void file_set_origin(struct file *file, const struct file_origin *origin)
 {
     LOCK_GUARD(&file->lock);
-    if (file_is_dirty(file) && file->origin == NULL) {
+    if (file_is_dirty(file) && file->origin == nullptr) {
         file->origin = malloc(sizeof *origin);
     }
-    if (file->origin != NULL) {
+    if (file->origin != nullptr) {
         *file->origin = *origin;
     }
 }
@@ -456,7 +456,7 @@ int file_keep_conflict_held(struct file *file)
     (void)pthread_mutex_lock(&file->lock);
     assert(file_is_flushing(file));
     is_due = file->flushing.promised > 0 && !file->flushing.is_fenced;
-    if (file->origin != NULL) {
+    if (file->origin != nullptr) {
         origin = *file->origin;
     }
     (void)pthread_mutex_unlock(&file->lock);
@@ -515,7 +515,7 @@ static bool may_be_overtaken_locked(const struct file *file,
 static int drop_replayed_held(struct file *file, uint64_t last)
 {
     struct file_attr attr;
-    int rc = file_fetch_attr(file, &attr, NULL);
+    int rc = file_fetch_attr(file, &attr, nullptr);
 
     LOCK_GUARD(&file->lock);
     if (rc == 0 && file->recorded.active.last == last) {
@@ -587,7 +587,7 @@ static int check_session_held(struct file *file)
     (void)pthread_mutex_lock(&file->lock);
     is_needed = needs_session_check_locked(file);
     (void)pthread_mutex_unlock(&file->lock);
-    return is_needed ? file_fetch_attr(file, &unused, NULL) : 0;
+    return is_needed ? file_fetch_attr(file, &unused, nullptr) : 0;
 }
 
 bool file_may_be_overtaken_locked(const struct file *file)

@@ -59,7 +59,7 @@ static bool get_info(const struct source *source, struct object_info *ret_info)
 {
     bool committed = true;
 
-    if (source->log != NULL) {
+    if (source->log != nullptr) {
         committed = log_object_info(source->log, ret_info);
     } else {
         *ret_info = source->info;
@@ -103,7 +103,7 @@ static int want_object(struct read *read,
             return -ENOMEM;
         }
         read->pieces[read->n_pieces] =
-            (struct fetch_piece){ info, offset, n, NULL, use_cache };
+            (struct fetch_piece){ info, offset, n, nullptr, use_cache };
         read->pieces[read->n_pieces++].target = target;
         offset += n;
         target += n;
@@ -122,16 +122,16 @@ static int take_source(struct read *read,
     size_t length = range->length;
     int rc = 0;
 
-    if (log == NULL) {
+    if (log == nullptr) {
         return want_object(read, range, offset, length, target);
     }
     while (rc == 0 && length > 0) {
         struct buf *buf;
-        const uint8_t *data = NULL;
+        const uint8_t *data = nullptr;
         size_t n;
 
         log_object_locate(log, offset, length, &buf, &data, &n);
-        if (buf != NULL) {
+        if (buf != nullptr) {
             memcpy(target, data, n);
             buf_unref(buf);
         } else {
@@ -147,7 +147,7 @@ static int take_source(struct read *read,
 /* Fill in a hole that begins `start` bytes into the read. */
 static void take_hole(struct read *read, size_t start, size_t length)
 {
-    while (read->result != NULL && length >= ZEROS_SIZE &&
+    while (read->result != nullptr && length >= ZEROS_SIZE &&
            read->n_zeros < ZEROS_MAX) {
         read->zeros_at[read->n_zeros++] = start;
         start += ZEROS_SIZE;
@@ -169,9 +169,9 @@ static int resolve_locked(struct read *read)
         file_view_find(read->view, read->offset + done,
                        read->offset + read->length, &piece);
         assert(!piece.is_unknown);
-        if (piece.source != NULL) {
+        if (piece.source != nullptr) {
             rc = take_source(read, &piece, target);
-        } else if (piece.data != NULL) {
+        } else if (piece.data != nullptr) {
             memcpy(target, piece.data, piece.length);
         } else {
             take_hole(read, done, piece.length);
@@ -196,7 +196,8 @@ static void add_ahead(struct read *read, const struct file_piece *range)
 
 static bool is_hole(const struct file_piece *piece)
 {
-    return piece->source == NULL && piece->data == NULL && !piece->is_unknown;
+    return piece->source == nullptr && piece->data == nullptr &&
+           !piece->is_unknown;
 }
 
 /* Record the read. It continues the last one if only a hole is between them, as
@@ -257,7 +258,7 @@ static bool collect_ahead_locked(struct read *read)
             has_unlocked = true;
             continue;
         }
-        if (piece.source != NULL) {
+        if (piece.source != nullptr) {
             add_ahead(read, &piece);
         }
         start += piece.length;
@@ -355,7 +356,7 @@ int file_store_fetch(struct file_store *store,
         if (!objio_must_retry(env.objio, rc)) {
             return rc;
         }
-        if (is_interrupted != NULL && is_interrupted()) {
+        if (is_interrupted != nullptr && is_interrupted()) {
             return -EINTR;
         }
     }
@@ -405,9 +406,9 @@ void read_view_close(struct read_view *view)
     for (size_t i = 0; i < view->n_chunks; i++) {
         read_cache_unpin(view->chunks[i]);
     }
-    if (view->on_close != NULL) {
+    if (view->on_close != nullptr) {
         view->on_close(view->context);
-        view->on_close = NULL;
+        view->on_close = nullptr;
     }
     view->n_iov = view->length = view->n_chunks = 0;
 }
@@ -421,7 +422,7 @@ static bool can_lend(const struct read *read,
     const struct read_view *view = read->result;
     size_t n_other = 2 + 2 * (read->n_zeros - read->n_zeros_added);
 
-    return view != NULL && length > COPIED_MAX &&
+    return view != nullptr && length > COPIED_MAX &&
            view->n_chunks < READ_VIEW_CHUNKS_MAX &&
            view->n_iov + read_cache_bytes(chunk)->n_iov + n_other <=
                READ_VIEW_IOV_MAX;
@@ -486,9 +487,9 @@ static int fetch(struct read *read)
         }
     }
     rc = file_store_fetch(store, read->pieces, n_left);
-    if (read->result != NULL && rc == 0) {
+    if (read->result != nullptr && rc == 0) {
         extend_view(read, read->length);
-    } else if (read->result != NULL) {
+    } else if (read->result != nullptr) {
         read_view_close(read->result);
     }
     return rc;

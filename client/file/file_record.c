@@ -65,7 +65,7 @@ static Gabion__SavedPending *save_pending(const struct pending *pending,
     saved->sets_size = pending->sets_size;
     saved->mtime_ns = pending->mtime_ns;
     saved->ctime_ns = pending->set.ctime_ns;
-    saved->is_small = pending->small != NULL;
+    saved->is_small = pending->small != nullptr;
     saved->is_fenced = pending->is_fenced;
     saved->is_guarded = pending->is_pinned;
     saved->promised = pending->promised;
@@ -117,7 +117,7 @@ static void save_members_locked(const struct file *file,
     saved->preallocated_to = file->view.attr.preallocated_to;
     saved->preallocated_has_gaps = file->view.attr.preallocated_has_gaps;
     saved->data_version = file->view.attr.data_version;
-    if (file->origin != NULL) {
+    if (file->origin != nullptr) {
         saved->parent = file->origin->parent;
         saved->name = file->origin->name;
         saved->uid = file->origin->uid;
@@ -187,7 +187,7 @@ void file_record_locked(struct file *file)
     const struct file_recorded old = *recorded;
     struct ledger_record record;
 
-    if (file_ledger(file) == NULL) {
+    if (file_ledger(file) == nullptr) {
         return;
     }
     if (!needs_pieces(&file->flushing)) {
@@ -256,7 +256,7 @@ static void put_last_locked(struct file *file,
 
 static bool is_recorded_locked(const struct file *file)
 {
-    return file_ledger(file) != NULL && file_is_dirty(file);
+    return file_ledger(file) != nullptr && file_is_dirty(file);
 }
 
 /* The journal gets a copy that is encrypted like inline data (J3). Without the
@@ -269,11 +269,11 @@ static void record_secret_locked(struct file *file, Gabion__SavedPiece *piece)
     Gabion__SavedPiece encrypted = *piece;
     struct inline_position place;
 
-    encrypted.data.data = ledger_journal_about(meta->ledger) != NULL
+    encrypted.data.data = ledger_journal_about(meta->ledger) != nullptr
                               ? malloc(piece->data.len)
-                              : NULL;
+                              : nullptr;
     record.is_secret = true;
-    if (encrypted.data.data != NULL &&
+    if (encrypted.data.data != nullptr &&
         meta->encrypt(meta, file->ino, piece->data.data, piece->data.len,
                       encrypted.data.data, &place) == 0) {
         encrypted.stream = place.stream;
@@ -293,21 +293,22 @@ static struct buf *refer_locked(const struct file *file,
 {
     uint64_t end = piece->offset + piece->data.len;
     struct map_extent extent;
-    struct buf *buf = NULL;
+    struct buf *buf = nullptr;
     const uint8_t *bytes;
     size_t length;
 
-    *ret_stripe = NULL;
+    *ret_stripe = nullptr;
     if (extent_map_get(&file->active.map, piece->offset, &end, &extent) &&
-        extent.source->log != NULL && extent.source->log->ledger != NULL) {
+        extent.source->log != nullptr &&
+        extent.source->log->ledger != nullptr) {
         extent = map_extent_part(&extent, piece->offset, end);
         log_object_locate(extent.source->log, extent.source_offset,
                           extent.length, &buf, &bytes, &length);
     }
-    if (buf != NULL) {
+    if (buf != nullptr) {
         *ret_stripe = ledger_find_stripe(file_ledger(file), buf->data);
     }
-    if (*ret_stripe != NULL) {
+    if (*ret_stripe != nullptr) {
         *space = ledger_place_of(*ret_stripe, bytes, length);
         piece->place = space;
         piece->data.len = 0;
@@ -337,7 +338,7 @@ void file_record_write_locked(struct file *file,
             return;
         }
         buf = refer_locked(file, &piece, &place, &stripe);
-        n = stripe != NULL ? place.length : piece.data.len;
+        n = stripe != nullptr ? place.length : piece.data.len;
         record = number_piece_locked(file, &piece, n);
         record.file = stripe;
         done += n;

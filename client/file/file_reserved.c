@@ -89,7 +89,7 @@ uint64_t file_view_count_reserved(const struct file_view *view,
         if (origin != ORIGIN_NONE) {
             file_view_find(view, offset, end, &piece);
         }
-        if (piece.source == NULL && piece.data == NULL) {
+        if (piece.source == nullptr && piece.data == nullptr) {
             sizes[origin] += piece.length;
         }
         offset += piece.length;
@@ -154,7 +154,7 @@ void file_store_make_room(struct file_store *store,
     const struct log_env *env =
         file_store_env(store, file_store_resolve(store, policy));
 
-    if (env != NULL) {
+    if (env != nullptr) {
         write_room_make(env, size);
     }
 }

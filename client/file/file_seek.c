@@ -22,7 +22,8 @@ static uint64_t find_byte(struct seek *seek, uint64_t offset, bool want_data)
         file_view_find(seek->view, offset, seek->size, &piece);
         if (piece.is_unknown) {
             seek->rc = file_view_load(seek->view, offset, 1);
-        } else if ((piece.source != NULL || piece.data != NULL) == want_data) {
+        } else if ((piece.source != nullptr || piece.data != nullptr) ==
+                   want_data) {
             return offset;
         } else {
             offset += piece.length;

@@ -52,7 +52,7 @@ static uint64_t count_data(struct count *count, uint64_t from, uint64_t to)
 
         if (has_layout_of_base(count) &&
             layout_map_get(&view->layout, from, &end, &extent)) {
-            size += extent.source != NULL ? end - from : 0;
+            size += extent.source != nullptr ? end - from : 0;
             from = end;
         } else {
             count->rc =

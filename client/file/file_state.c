@@ -25,13 +25,13 @@ void file_check_locked(const struct file *file)
     assert(file_is_dirty(file) == (file->order.since != OP_POSITION_NONE));
     if (!file_is_dirty(file)) {
         assert(pending_is_empty(&file->active) && !file->is_left_dirty);
-        assert(file->promised == 0 && file->origin == NULL);
+        assert(file->promised == 0 && file->origin == nullptr);
         assert(file->order.hold == HOLD_NONE && !file_is_stuck(file));
     }
     assert(file_is_flushing(file) || pending_is_empty(&file->flushing));
     assert(file->state == FILE_FLUSHING || file->storing_since_ms == 0);
     assert(file->state != FILE_IN_DOUBT ||
-           (file->ticket != NULL && file_has_failed(file)));
+           (file->ticket != nullptr && file_has_failed(file)));
     assert(file_view_has_layout(&file->view) ||
            file->view.layout.extents.count == 0);
     assert(file->promised >=
@@ -108,7 +108,7 @@ static void set_clean_locked(struct file *file)
     file_trim_promise_locked(file);
     file_order_release_locked(&file->order);
     free(file->origin);
-    file->origin = NULL;
+    file->origin = nullptr;
     file->is_removed = false; /* the shard may have refused the removal */
     state_move_atomic(&file_machine, &file->state, FILE_CLEAN);
     file_unstick_locked(file);
@@ -161,7 +161,7 @@ void file_discarded_locked(struct file *file, uint64_t size, const char *reason)
         session_promise_broken(file->store->config.session, file->order.since,
                                -EIO, true);
     }
-    if (meta->discarded != NULL) {
+    if (meta->discarded != nullptr) {
         meta->discarded(meta, file->ino);
     }
 }
@@ -184,7 +184,7 @@ void file_store_creation_rejected(struct file_store *store, uint64_t ino)
 {
     struct file *file = file_find(store, ino);
 
-    if (file != NULL) {
+    if (file != nullptr) {
         uint64_t size;
 
         (void)pthread_mutex_lock(&file->lock);
@@ -207,7 +207,7 @@ void file_store_commit_rejected(struct file_store *store, uint64_t ino)
 {
     struct file *file = file_find(store, ino);
 
-    if (file == NULL) {
+    if (file == nullptr) {
         return;
     }
     (void)pthread_mutex_lock(&file->lock);
@@ -237,7 +237,7 @@ void file_store_note_removal(struct file_store *store, uint64_t ino)
 {
     struct file *file = file_find(store, ino);
 
-    if (file != NULL) {
+    if (file != nullptr) {
         LOCK_GUARD(&file->lock);
         if (file_is_dirty(file)) {
             file->is_removed = true;
@@ -260,7 +260,7 @@ void file_store_discard(struct file_store *store, uint64_t ino)
     bool is_next;  /* the removal is the first change after the bytes */
     bool was_sent; /* then only a flush can free its blocks */
 
-    if (file == NULL) {
+    if (file == nullptr) {
         return;
     }
     (void)pthread_mutex_lock(&file->lock);
@@ -403,7 +403,7 @@ void file_end_flush_locked(struct file *file)
     file->recorded.commit = 0;
     file_record_locked(file); /* before the ticket's record goes */
     commit_ticket_unref(file->ticket);
-    file->ticket = NULL;
+    file->ticket = nullptr;
     file_check_locked(file);
 }
 
@@ -485,7 +485,7 @@ void file_replayed_locked(struct file *file, const struct file_attr *attr)
 
     file_view_set_attr(&file->view, attr);
     file_view_drop_layout(&file->view);
-    if (meta->discarded != NULL) {
+    if (meta->discarded != nullptr) {
         meta->discarded(meta, file->ino);
     }
 }
@@ -493,7 +493,7 @@ void file_replayed_locked(struct file *file, const struct file_attr *attr)
 int file_was_replayed(struct file *file)
 {
     struct file_attr attr;
-    int rc = file_fetch_attr(file, &attr, NULL);
+    int rc = file_fetch_attr(file, &attr, nullptr);
 
     if (rc == 0) {
         LOCK_GUARD(&file->lock);
@@ -517,7 +517,7 @@ static void keep_or_discard_locked(const struct flush_item *item, bool is_alone)
         file->lost_error = -EIO;
     } else if (item->result.outcome != FLUSH_LOST || !is_alone) {
         file_redirty_locked(file);
-    } else if (item->result.loss != NULL && !item->is_dropped) {
+    } else if (item->result.loss != nullptr && !item->is_dropped) {
         file_discarded_locked(file, size, item->result.loss);
     }
 }
@@ -534,7 +534,7 @@ void file_finish(const struct flush_item *item, bool is_alone)
     if (rule.late != LATE_NEVER) {
         file_left_behind_locked(file);
     }
-    if (item->ticket != NULL) {
+    if (item->ticket != nullptr) {
         file_set_in_doubt_locked(file, commit_ticket_ref(item->ticket));
     }
     if (file->state == FILE_IN_DOUBT) {
@@ -676,7 +676,7 @@ int file_resolve_held(struct file *file)
     enum commit_outcome outcome;
     int rc;
 
-    if (file->ticket == NULL) {
+    if (file->ticket == nullptr) {
         return 0;
     }
     assert(file->state == FILE_IN_DOUBT);

@@ -84,7 +84,7 @@ static struct file *oldest_stuck(struct file_store *store)
             return file_ref_locked(order->file);
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Retry the stuck files in turn, and pause when one fails again. The load on
@@ -95,7 +95,7 @@ static struct flush_result retry_stuck(struct file_store *store)
     struct flush_result result = { .outcome = FLUSH_OK };
 
     while (clock_mono_ms() >= store->retry_ms &&
-           (file = oldest_stuck(store)) != NULL) {
+           (file = oldest_stuck(store)) != nullptr) {
         const struct file_selection wanted = { .shard = file_shard(file),
                                                .also = file,
                                                .omits_stuck = true };
@@ -121,7 +121,7 @@ static int64_t trim_when_idle(struct file_store *store)
         store->trim_ms = now_ms + TRIM_AFTER_MS;
         return FILE_STORE_TICK_MS;
     }
-    if (ledger != NULL && now_ms < store->trim_ms) {
+    if (ledger != nullptr && now_ms < store->trim_ms) {
         return store->trim_ms - now_ms;
     }
     ledger_trim(ledger);
@@ -175,13 +175,13 @@ static struct policy_env *add_policy(struct file_store *store,
         policy_cold(policy & ~ENV_LARGE_BLOCKS), &store->config.policy);
     uint32_t unit = how.unit;
 
-    if (added == NULL) {
-        return NULL;
+    if (added == nullptr) {
+        return nullptr;
     }
     if ((policy & ENV_LARGE_BLOCKS) != 0) {
         enlarge_blocks(store, &how);
     }
-    how.is_spilled = hot != NULL;
+    how.is_spilled = hot != nullptr;
     added->env = store->env;
     added->env.hot = hot;
     log_env_set_policy(&added->env, &how);
@@ -195,11 +195,11 @@ uint32_t file_store_resolve(const struct file_store *store, uint32_t policy)
     const struct file_store_config *config = &store->config;
     uint32_t tier;
 
-    if (policy == 0 && config->newest_policy != NULL) {
+    if (policy == 0 && config->newest_policy != nullptr) {
         policy = __atomic_load_n(config->newest_policy, __ATOMIC_RELAXED);
     }
     tier = policy_for_writes(
-        policy, config->spilling != NULL
+        policy, config->spilling != nullptr
                     ? __atomic_load_n(config->spilling, __ATOMIC_RELAXED)
                     : 0);
     if (tier != policy_hot(policy)) {
@@ -220,10 +220,10 @@ static const struct log_env *find_env(struct file_store *store,
     LOCK_GUARD(&store->lock);
     found = HASH_ENTRY(hash_table_find(&store->policies, hash_u64(policy)),
                        struct policy_env, link);
-    if (found == NULL) {
+    if (found == nullptr) {
         found = add_policy(store, policy, hot);
     }
-    return found != NULL ? &found->env : NULL;
+    return found != nullptr ? &found->env : nullptr;
 }
 
 const struct log_env *file_store_env(struct file_store *store, uint32_t policy)
@@ -231,10 +231,10 @@ const struct log_env *file_store_env(struct file_store *store, uint32_t policy)
     const struct log_env *hot;
 
     if ((policy & ENV_SPILLED) == 0) {
-        return find_env(store, policy, NULL);
+        return find_env(store, policy, nullptr);
     }
-    hot = find_env(store, policy_hot(policy), NULL);
-    return hot != NULL ? find_env(store, policy, hot) : NULL;
+    hot = find_env(store, policy_hot(policy), nullptr);
+    return hot != nullptr ? find_env(store, policy, hot) : nullptr;
 }
 
 static int init_parts(struct file_store *store)
@@ -275,7 +275,7 @@ static int init_parts(struct file_store *store)
 
 void file_store_free(struct file_store *store)
 {
-    if (store == NULL) {
+    if (store == nullptr) {
         return;
     }
     worker_stop(&store->writeback);
@@ -313,11 +313,11 @@ int file_store_new(const struct file_store_config *config,
         return -EINVAL;
     }
     store = calloc(1, sizeof *store);
-    if (store == NULL) {
+    if (store == nullptr) {
         return -ENOMEM;
     }
     store->config = *config;
-    (void)pthread_mutex_init(&store->lock, NULL);
+    (void)pthread_mutex_init(&store->lock, nullptr);
     write_room_init(&store->room);
     TAILQ_INIT(&store->dirty);
     rc = init_parts(store);
@@ -389,7 +389,7 @@ void file_store_session_lost(struct file_store *store)
 {
     struct file_list list = file_list_collect(store, FILES_ALL_DIRTY);
 
-    if (list.files == NULL) {
+    if (list.files == nullptr) {
         log_error("out of memory: data written before the session expired may "
                   "overwrite newer data");
         return;
@@ -435,7 +435,7 @@ static bool has_stuck(struct file_store *store)
 {
     struct file *file = oldest_stuck(store);
 
-    if (file == NULL) {
+    if (file == nullptr) {
         return false;
     }
     file_put(file);
@@ -483,14 +483,14 @@ bool file_store_is_stalled(struct file_store *store, int64_t since_ms)
 
 void file_store_stop(struct file_store *store)
 {
-    if (store != NULL) {
+    if (store != nullptr) {
         worker_stop(&store->writeback);
     }
 }
 
 void file_store_abandon(struct file_store *store)
 {
-    if (store == NULL) {
+    if (store == nullptr) {
         return;
     }
     file_store_stop(store);
@@ -502,7 +502,7 @@ void file_store_abandon(struct file_store *store)
         file_put(file);
     }
     io_window_free(store->env.window);
-    store->env.window = NULL;
+    store->env.window = nullptr;
 }
 
 int file_store_sync(struct file_store *store, uint64_t *ret_lost)

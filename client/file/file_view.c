@@ -62,7 +62,7 @@ static void note_inline_locked(struct file_view *view,
     for (size_t i = 0; rc == 0 && i < write->n_extents; i++) {
         const struct extent *extent = &write->extents[i];
 
-        if (extent->data != NULL) {
+        if (extent->data != nullptr) {
             view->inlined.end = extent->offset + extent->length;
             rc = extent_map_add(&view->inlined.ranges, extent->offset,
                                 view->inlined.end);
@@ -77,7 +77,7 @@ static int apply_write_locked(struct file_view *view,
     struct map_extent hole = { .length = 0 };
     int rc = 0;
 
-    while (rc == 0 && write->holes != NULL &&
+    while (rc == 0 && write->holes != nullptr &&
            extent_map_find(write->holes, map_extent_end(&hole), &hole)) {
         rc =
             layout_map_punch(&view->layout, hole.offset, map_extent_end(&hole));
@@ -88,10 +88,10 @@ static int apply_write_locked(struct file_view *view,
                                   .length = extent->length,
                                   .source_offset = extent->object_offset };
 
-        new.source = extent->source != NULL
+        new.source = extent->source != nullptr
                          ? source_ref(extent->source)
                          : source_new_inline(extent->data, extent->length);
-        if (new.source == NULL) {
+        if (new.source == nullptr) {
             return -ENOMEM;
         }
         rc = extent_map_put(&view->layout.extents, &new);
@@ -236,11 +236,11 @@ struct file_piece file_piece_of(const struct map_extent *extent,
 {
     struct file_piece piece = { .length = end - offset };
 
-    if (extent == NULL || extent->source == NULL) {
+    if (extent == nullptr || extent->source == nullptr) {
         return piece;
     }
     piece.source_offset = extent->source_offset + (offset - extent->offset);
-    if (extent->source->buf != NULL) {
+    if (extent->source->buf != nullptr) {
         piece.data = extent->source->buf->data + piece.source_offset;
     } else {
         piece.source = extent->source;
@@ -260,7 +260,7 @@ void file_view_find(const struct file_view *view,
                      find_pending(view->flushing, offset, &end, &extent)) ||
                     layout_map_get(&view->layout, offset, &end, &extent);
 
-    *ret_piece = file_piece_of(is_known ? &extent : NULL, offset, end);
+    *ret_piece = file_piece_of(is_known ? &extent : nullptr, offset, end);
     /* Nothing was ever committed beyond the size. */
     ret_piece->is_unknown =
         !is_known && (!file_view_has_attr(view) || offset < view->attr.size);

@@ -68,7 +68,7 @@ enum place {
  * committed object that is too large to be the file's own. */
 static bool is_packed(const struct source *source)
 {
-    if (source->log != NULL && !source->log->committed) {
+    if (source->log != nullptr && !source->log->committed) {
         return false;
     }
     return object_id_session(&source->info.id) == OBJECT_SESSION_SHARD ||
@@ -88,7 +88,7 @@ static enum place place_by_content(const struct file *file, uint64_t size)
         if (piece.is_unknown) {
             return PLACE_UNKNOWN;
         }
-        if (piece.source != NULL && !is_packed(piece.source)) {
+        if (piece.source != nullptr && !is_packed(piece.source)) {
             return PLACE_LOG;
         }
         offset += piece.length;
@@ -108,7 +108,7 @@ static enum place choose_place(const struct file *file,
         reserved_room_is_short(file->store, file->policy)) {
         return PLACE_LOG;
     }
-    if (end <= FILE_INLINE_MAX && file->active.small != NULL) {
+    if (end <= FILE_INLINE_MAX && file->active.small != nullptr) {
         return PLACE_SMALL;
     }
     if (MAX(size, end) > FILE_INLINE_MAX || file->active.map.count > 0) {
@@ -180,7 +180,7 @@ static bool overwrite(struct file *file, const struct request *request)
 /* Move the small buffer's data to the log, where space is reserved. */
 static int move_small(struct file *file)
 {
-    assert(file->active.small != NULL && file->log.current != NULL);
+    assert(file->active.small != nullptr && file->log.current != nullptr);
     EXTENT_MAP_FOR_EACH (extent, &file->active.map) {
         if (extent.source == file->active.small &&
             append(file, extent.offset,
@@ -205,7 +205,7 @@ static const struct log_env *choose_env(struct file *file, uint32_t policy)
 {
     const struct log_env *env = file_store_env(file->store, policy);
 
-    return env != NULL ? log_env_fit(env) : NULL;
+    return env != nullptr ? log_env_fit(env) : nullptr;
 }
 
 /* Start a new object if the file's policy, or the code that the nodes allow,
@@ -217,7 +217,7 @@ static int follow_policy(struct file *file, size_t length, bool is_reserved)
         file->store, is_reserved
                          ? reserved_room_policy(file->store, file->policy)
                          : file->policy);
-    const struct log_env *env = NULL;
+    const struct log_env *env = nullptr;
 
     if (file->log_policy == policy &&
         log_env_fit(file->log.env) == file->log.env &&
@@ -227,9 +227,10 @@ static int follow_policy(struct file *file, size_t length, bool is_reserved)
     if (is_stream(file)) {
         env = choose_env(file, policy | ENV_LARGE_BLOCKS);
     }
-    if (env == NULL || !env->is_large || !stripe_log_switch(&file->log, env)) {
+    if (env == nullptr || !env->is_large ||
+        !stripe_log_switch(&file->log, env)) {
         env = choose_env(file, policy);
-        if (env == NULL || !stripe_log_switch(&file->log, env)) {
+        if (env == nullptr || !stripe_log_switch(&file->log, env)) {
             return -ENOMEM;
         }
     }
@@ -247,7 +248,7 @@ static int write_log(struct file *file, const struct request *request)
     int rc;
 
     stripe_log_limit(&file->log);
-    is_stray = reserved == 0 && file->log.current != NULL &&
+    is_stray = reserved == 0 && file->log.current != nullptr &&
                file->log.current->is_reserved;
     rc =
         follow_policy(file, request->length + moving, reserved > 0 || is_stray);
@@ -258,7 +259,7 @@ static int write_log(struct file *file, const struct request *request)
         return NEED_FLUSH;
     }
     stripe_log_classify(&file->log, request->length, reserved);
-    if (is_stray && file->log.current == NULL) {
+    if (is_stray && file->log.current == nullptr) {
         rc = follow_policy(file, request->length + moving, false);
     }
     if (rc == 0) {
@@ -415,7 +416,7 @@ static void admit(struct file *file, uint64_t offset, size_t length)
     if (reserved > 0) {
         reserved_room_take(store, file->policy, reserved);
     }
-    if (env != NULL && reserved < length) {
+    if (env != nullptr && reserved < length) {
         write_room_admit(env, length - reserved, commit_all, store);
     }
 }

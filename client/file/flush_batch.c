@@ -49,7 +49,7 @@ struct flush_object *flush_object_of(struct flush *flush,
 {
     uint32_t index = source->log->tag;
 
-    assert(flush->objects != NULL && index < flush->n_objects);
+    assert(flush->objects != nullptr && index < flush->n_objects);
     return &flush->objects[index];
 }
 
@@ -101,7 +101,7 @@ static void list_objects(struct flush *flush, struct flush_item *item)
     }
     EXTENT_MAP_FOR_EACH (extent, &pending->map) {
         if (flush_item_is_ok(item) && !item->is_dropped &&
-            extent.source->log != NULL) {
+            extent.source->log != nullptr) {
             flush_object_of(flush, extent.source)->is_live = true;
         }
     }

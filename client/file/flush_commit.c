@@ -115,7 +115,7 @@ static int emit_pending(struct flush *flush,
 {
     int rc = 0;
 
-    if (mapped->source->log != NULL && !item->is_inline) {
+    if (mapped->source->log != nullptr && !item->is_inline) {
         return emit_mapped(flush, mapped);
     }
     if (item->is_small_packed && flush->pack->is_synced) {
@@ -204,8 +204,8 @@ static void add_write(const struct flush *flush,
         .n_extents = item->n_extents,
         .end = item->is_dropped ? 0 : pending->end,
         .sets_size = pending->sets_size && !item->is_dropped,
-        .holes = item->is_dropped ? NULL : &pending->holes,
-        .preallocated = item->is_dropped ? NULL : &pending->preallocated,
+        .holes = item->is_dropped ? nullptr : &pending->holes,
+        .preallocated = item->is_dropped ? nullptr : &pending->preallocated,
         .mtime_ns = pending->mtime_ns,
         .set = pending->set,
         .basis = item->basis,
@@ -291,7 +291,7 @@ static void build_part(struct flush *flush, struct flush_item **items, size_t n)
 static void complete_parts(struct flush *flush)
 {
     struct flush_commits *commits = flush->commits;
-    bool has_ledger = flush->store->config.meta->ledger != NULL;
+    bool has_ledger = flush->store->config.meta->ledger != nullptr;
     size_t at = 0;
 
     for (size_t i = 0; i < commits->n_parts; i++) {
@@ -328,7 +328,7 @@ static bool has_new_copies(const struct flush *flush,
 {
     const uint32_t *setting = flush->store->config.orphan_after_s;
     int64_t after_s =
-        setting != NULL ? __atomic_load_n(setting, __ATOMIC_RELAXED) : 0;
+        setting != nullptr ? __atomic_load_n(setting, __ATOMIC_RELAXED) : 0;
 
     return item->refused_ms != 0 &&
            (after_s == 0 ||
@@ -415,7 +415,7 @@ static void objects_committed(const struct flush *flush,
         const struct source *source =
             commits->extents[item->first_extent + i].source;
 
-        if (source != NULL) {
+        if (source != nullptr) {
             source->log->committed = true;
         }
     }
@@ -429,13 +429,13 @@ static void take_results(const struct flush *flush)
     for (size_t i = 0; i < commits->n_parts; i++) {
         const struct file_commit_part *part = &commits->parts[i];
 
-        assert(part->rc != 0 || commits->tickets[i] == NULL);
+        assert(part->rc != 0 || commits->tickets[i] == nullptr);
         for (size_t end = at + part->commit.n_writes; at < end; at++) {
             struct flush_item *item = commits->items[at];
 
-            assert(item != NULL);
+            assert(item != nullptr);
             item->ticket = commits->tickets[i];
-            if (part->rc == 0 || item->ticket != NULL) {
+            if (part->rc == 0 || item->ticket != nullptr) {
                 objects_committed(flush, item);
             }
             if (part->rc == 0) {
@@ -456,7 +456,7 @@ static int allocate(struct flush *flush, size_t n)
     struct flush_commits *commits = calloc(1, sizeof *commits);
 
     flush->commits = commits;
-    if (commits == NULL) {
+    if (commits == nullptr) {
         return -ENOMEM;
     }
     commits->writes = calloc(n, sizeof *commits->writes);
@@ -465,9 +465,9 @@ static int allocate(struct flush *flush, size_t n)
     commits->tickets = calloc(n, sizeof(struct commit_ticket *));
     commits->infos =
         calloc(flush->n_objects + flush->n_items, sizeof *commits->infos);
-    return commits->writes != NULL && commits->attrs != NULL &&
-                   commits->parts != NULL && commits->tickets != NULL &&
-                   commits->infos != NULL
+    return commits->writes != nullptr && commits->attrs != nullptr &&
+                   commits->parts != nullptr && commits->tickets != nullptr &&
+                   commits->infos != nullptr
                ? 0
                : -ENOMEM;
 }
@@ -514,13 +514,13 @@ void flush_commit_close(struct flush *flush)
 {
     struct flush_commits *commits = flush->commits;
 
-    if (commits == NULL) {
+    if (commits == nullptr) {
         return;
     }
     for (size_t i = 0; i < commits->n_parts; i++) {
         uint64_t id = commits->parts[i].commit.id;
 
-        if (id != 0 && commits->tickets[i] == NULL) {
+        if (id != 0 && commits->tickets[i] == nullptr) {
             ledger_erase(flush->store->config.meta->ledger,
                          LEDGER_KEY(LEDGER_OUTCOMES, id, 0));
         }

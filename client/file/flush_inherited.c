@@ -49,10 +49,10 @@ static int shed(const struct copying *copying)
 
 static void end_object(struct copying *copying)
 {
-    if (copying->object != NULL) {
+    if (copying->object != nullptr) {
         log_object_seal(copying->object);
         log_object_unref(copying->object);
-        copying->object = NULL;
+        copying->object = nullptr;
     }
 }
 
@@ -63,9 +63,9 @@ static int begin_object(struct copying *copying)
     const struct log_env *env =
         file_store_env(store, file_store_resolve(store, file_policy(file)));
 
-    return env != NULL ? log_object_new(log_env_fit(env), file_pool(file), NULL,
-                                        &copying->object)
-                       : -ENOMEM;
+    return env != nullptr ? log_object_new(log_env_fit(env), file_pool(file),
+                                           nullptr, &copying->object)
+                          : -ENOMEM;
 }
 
 /* Copy the start of the extent, and shorten `extent` to that. */
@@ -73,7 +73,7 @@ static int copy_step(struct copying *copying, struct map_extent *extent)
 {
     struct file *file = copying->item->file;
     const uint8_t *data = extent->source->buf->data + extent->source_offset;
-    int rc = copying->object != NULL ? 0 : begin_object(copying);
+    int rc = copying->object != nullptr ? 0 : begin_object(copying);
     uint64_t room;
 
     if (rc != 0) {
@@ -108,11 +108,11 @@ static int copy_step(struct copying *copying, struct map_extent *extent)
 int flush_copy_inherited(struct flush *flush, struct flush_item *item)
 {
     struct pending *pending = &item->file->flushing;
-    struct copying copying = { flush, item, NULL };
+    struct copying copying = { flush, item, nullptr };
     int rc = 0;
 
     EXTENT_MAP_FOR_EACH (extent, &pending->map) {
-        if (extent.source->log != NULL || extent.source == pending->small) {
+        if (extent.source->log != nullptr || extent.source == pending->small) {
             continue;
         }
         if (!item->is_pinned && write_memory_is_scarce(flush->store->memory)) {
@@ -142,7 +142,7 @@ static int map_piece(struct file *file, uint64_t index, struct extent_map *map)
     extent.source = source_new_buffer(ledger_lend_piece(
         file_ledger(file), LEDGER_KEY(LEDGER_PIECES, file->ino, index),
         &extent.offset));
-    if (extent.source != NULL) {
+    if (extent.source != nullptr) {
         extent.length = extent.source->buf->size;
         rc = extent.length > 0 ? extent_map_put(map, &extent) : 0;
     }
@@ -178,7 +178,7 @@ int flush_restore_from_ledger(struct flush_item *item)
 {
     struct file *file = item->file;
     struct extent_map pieces = { 0 };
-    int rc = file_ledger(file) != NULL ? 0 : -ENODATA;
+    int rc = file_ledger(file) != nullptr ? 0 : -ENODATA;
 
     LOCK_GUARD(&file->lock);
     assert(file->state == FILE_FLUSHING);
@@ -187,7 +187,7 @@ int flush_restore_from_ledger(struct flush_item *item)
         rc = map_piece(file, i, &pieces);
     }
     EXTENT_MAP_FOR_EACH (extent, &file->flushing.map) {
-        if (rc == 0 && extent.source->log != NULL) {
+        if (rc == 0 && extent.source->log != nullptr) {
             rc = restore_extent_locked(&file->flushing, &extent, &pieces);
         }
     }

@@ -111,9 +111,9 @@ static bool admit_chain(struct choice *choice,
     }
     for (; i < n; i++) {
         const struct file_order *order =
-            files[i] != NULL ? file_order(files[i]) : NULL;
+            files[i] != nullptr ? file_order(files[i]) : nullptr;
 
-        if (order == NULL || order->since == OP_POSITION_NONE ||
+        if (order == nullptr || order->since == OP_POSITION_NONE ||
             file_shard(files[i]) != shard) {
             continue;
         }
@@ -156,12 +156,12 @@ static struct file **try_batch(struct file **files,
         struct file *file = files[i];
         enum fit fit = FIT_LOCKED;
 
-        if (file == NULL ||
+        if (file == nullptr ||
             (choice->n_items > 0 && file_shard(file) != shard)) {
             continue;
         }
         if (choice->n_items == 0 && !file_lock_unless_stalled(file)) {
-            files[i] = NULL;
+            files[i] = nullptr;
             *ret_has_stalled = true;
             continue;
         }
@@ -174,7 +174,7 @@ static struct file **try_batch(struct file **files,
             fit = lock_next(choice, file);
         }
         if (fit == FIT_LOCKED) {
-            files[i] = choose(choice, file) ? file : NULL;
+            files[i] = choose(choice, file) ? file : nullptr;
         } else if (fit == FIT_BUSY && choice->is_interleaved &&
                    choice->may_wait) {
             return &files[i];
@@ -186,7 +186,7 @@ static struct file **try_batch(struct file **files,
             choice->skipped = MIN(choice->skipped, since);
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* As try_batch(), waiting for busy files. The chosen entries are set to NULL.
@@ -205,10 +205,10 @@ static size_t choose_batch(const struct file_list *left,
         struct file **busy =
             try_batch(left->files, left->n, &choice, ret_has_stalled);
 
-        if (busy == NULL) {
+        if (busy == nullptr) {
             for (size_t i = 0, n = 0; n < choice.n_items; i++) {
                 if (left->files[i] == ret_items[n].file) {
-                    left->files[i] = NULL;
+                    left->files[i] = nullptr;
                     n++;
                 }
             }
@@ -218,7 +218,7 @@ static size_t choose_batch(const struct file_list *left,
         if (file_lock_unless_stalled(*busy)) {
             (void)pthread_mutex_unlock(&file_order(*busy)->flush_lock);
         } else {
-            *busy = NULL;
+            *busy = nullptr;
             *ret_has_stalled = true;
         }
     }
@@ -286,9 +286,10 @@ static struct flush_result flush_many(struct file_store *store,
     bool has_stalled = false;
     size_t n_items;
 
-    left.files =
-        list->files != NULL ? calloc(list->n + 1, sizeof(struct file *)) : NULL;
-    if (left.files == NULL) {
+    left.files = list->files != nullptr
+                     ? calloc(list->n + 1, sizeof(struct file *))
+                     : nullptr;
+    if (left.files == nullptr) {
         return flush_result_of(-ENOMEM);
     }
     memcpy(left.files, list->files, list->n * sizeof(struct file *));
@@ -304,8 +305,8 @@ static struct flush_result flush_many(struct file_store *store,
         }
         stops = flush_rule_of(result.outcome).stops;
         for (size_t i = 0; stops == STOPS_SHARD && i < left.n; i++) {
-            if (left.files[i] != NULL && file_pool(left.files[i]) == pool) {
-                left.files[i] = NULL;
+            if (left.files[i] != nullptr && file_pool(left.files[i]) == pool) {
+                left.files[i] = nullptr;
             }
         }
         all = flush_result_combine(all, result);
@@ -336,7 +337,7 @@ static struct flush_result flush_by_number(struct file_store *store,
     struct file_list one = { .n = 1, .last = list.last };
     struct flush_result all = { .outcome = FLUSH_OK };
 
-    if (list.files == NULL) {
+    if (list.files == nullptr) {
         return flush_result_of(-ENOMEM);
     }
     for (size_t i = 0;

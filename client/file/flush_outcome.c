@@ -65,16 +65,16 @@ struct flush_result flush_result_of(int rc)
 {
     switch (rc) {
     case 0:
-        return (struct flush_result){ FLUSH_OK, 0, NULL };
+        return (struct flush_result){ FLUSH_OK, 0, nullptr };
     case -ETIMEDOUT:
     case -EHOSTUNREACH:
-        return (struct flush_result){ FLUSH_UNREACHABLE, rc, NULL };
+        return (struct flush_result){ FLUSH_UNREACHABLE, rc, nullptr };
     case -EINTR:
-        return (struct flush_result){ FLUSH_INTERRUPTED, rc, NULL };
+        return (struct flush_result){ FLUSH_INTERRUPTED, rc, nullptr };
     case -ENOSPC:
-        return (struct flush_result){ FLUSH_NO_SPACE, rc, NULL };
+        return (struct flush_result){ FLUSH_NO_SPACE, rc, nullptr };
     case -ENOENT:
-        return (struct flush_result){ FLUSH_LOST, rc, NULL };
+        return (struct flush_result){ FLUSH_LOST, rc, nullptr };
     case -ESTALE:
         return flush_result_lost("the shard rejected the commit as stale");
     case -EUCLEAN:
@@ -84,13 +84,13 @@ struct flush_result flush_result_of(int rc)
         return flush_result_lost(
             "nodes lost the blocks before they were synced");
     default:
-        return (struct flush_result){ FLUSH_FAILED, rc, NULL };
+        return (struct flush_result){ FLUSH_FAILED, rc, nullptr };
     }
 }
 
 struct flush_result flush_result_for(enum flush_outcome outcome)
 {
-    return (struct flush_result){ outcome, -EIO, NULL };
+    return (struct flush_result){ outcome, -EIO, nullptr };
 }
 
 struct flush_result flush_result_lost(const char *reason)

@@ -26,7 +26,7 @@ static const struct log_env *pack_env(const struct flush *flush,
         policy = reserved_room_policy(store, policy);
     }
     env = file_store_env(store, file_store_resolve(store, policy));
-    return env != NULL ? log_env_fit(env) : NULL;
+    return env != nullptr ? log_env_fit(env) : nullptr;
 }
 
 static int pack_object(struct flush *flush, struct flush_object *object)
@@ -39,11 +39,11 @@ static int pack_object(struct flush *flush, struct flush_object *object)
     int rc = 0;
 
     if (!log_object_is_short(object->log, &data, &length) ||
-        length > PACK_OBJECT_MAX || env == NULL ||
-        (flush->pack != NULL && flush->pack->env != env)) {
+        length > PACK_OBJECT_MAX || env == nullptr ||
+        (flush->pack != nullptr && flush->pack->env != env)) {
         return 0;
     }
-    if (flush->pack == NULL) {
+    if (flush->pack == nullptr) {
         rc = log_object_new_unkept(env, file_pool(object->item->file),
                                    &flush->pack);
     }
@@ -112,7 +112,7 @@ static void pack_objects(struct flush *flush)
             rc = pack_object(flush, &flush->objects[i]);
         }
     }
-    if (flush->pack == NULL) {
+    if (flush->pack == nullptr) {
         return;
     }
     if (rc == 0) {
@@ -121,7 +121,7 @@ static void pack_objects(struct flush *flush)
     log_object_seal(flush->pack);
     if (log_object_size(flush->pack) > 0 && rc == 0) {
         flush->pack_index = (uint32_t)flush->n_objects;
-        rc = flush_add_object(flush, flush->pack, NULL);
+        rc = flush_add_object(flush, flush->pack, nullptr);
     }
     for (size_t i = 0; i < n && rc != 0; i++) {
         flush->objects[i].is_packed = false;
@@ -132,7 +132,7 @@ static void push_objects(struct flush *flush)
 {
     for (size_t i = 0; i < flush->n_objects; i++) {
         struct flush_object *object = &flush->objects[i];
-        bool is_pack = object->item == NULL;
+        bool is_pack = object->item == nullptr;
         bool is_last = i + 1 == flush->n_objects;
 
         if (is_pack || (object->is_live && !object->is_packed)) {
@@ -172,7 +172,7 @@ static void wait_objects(struct flush *flush)
         struct flush_object *object = &flush->objects[i];
         int rc = log_object_wait(object->log, flush->wait);
 
-        if (rc != 0 && object->item == NULL) {
+        if (rc != 0 && object->item == nullptr) {
             fail_packed(flush, rc);
         } else if (rc != 0 && object->is_live) {
             flush_fail_item(object->item, flush_result_of(rc));

@@ -46,10 +46,10 @@ static struct file_piece find_span(const struct layout_cursor *cursor,
     bool is_data =
         extent_map_get(&cursor->layout.extents, offset, &end, &extent);
     struct file_piece span =
-        file_piece_of(is_data ? &extent : NULL, offset, end);
+        file_piece_of(is_data ? &extent : nullptr, offset, end);
 
     *ret_piece = (struct fetch_piece){ .offset = span.source_offset };
-    if (span.source != NULL) {
+    if (span.source != nullptr) {
         ret_piece->object = span.source->info;
         ret_piece->object.may_be_deleted = !cursor->is_current;
         ret_piece->use_cache =
@@ -112,7 +112,7 @@ int layout_read(struct file_store *store,
                 size_t length,
                 uint8_t *target)
 {
-    struct fetch_piece *pieces = NULL;
+    struct fetch_piece *pieces = nullptr;
     size_t n_pieces = 0;
     int rc = 0;
 
@@ -127,9 +127,9 @@ int layout_read(struct file_store *store,
         struct file_piece span =
             find_span(cursor, offset, cursor->next, &piece);
 
-        if (span.data != NULL) {
+        if (span.data != nullptr) {
             memcpy(target, span.data, span.length);
-        } else if (span.source == NULL) {
+        } else if (span.source == nullptr) {
             memset(target, 0, span.length);
         } else if ((rc = ARRAY_GROW(&pieces, n_pieces)) == 0) {
             piece.target = target;

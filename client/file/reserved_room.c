@@ -66,7 +66,7 @@ void reserved_room_take(struct file_store *store,
 {
     const struct log_env *env = cold_env(store, policy);
 
-    if (env != NULL && env->meta->measure_room != NULL) {
+    if (env != nullptr && env->meta->measure_room != nullptr) {
         struct reserved_room *state = room_of(store, env);
 
         if ((state->credit -= (int64_t)length) < 0 ||
@@ -80,7 +80,7 @@ bool reserved_room_is_short(struct file_store *store, uint32_t policy)
 {
     const struct log_env *env = cold_env(store, policy);
 
-    return env != NULL && room_of(store, env)->is_short;
+    return env != nullptr && room_of(store, env)->is_short;
 }
 
 uint32_t reserved_room_policy(struct file_store *store, uint32_t policy)

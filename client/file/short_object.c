@@ -47,15 +47,15 @@ static int reserve(struct short_object *object, size_t size)
 
     if (size <= FILE_INLINE_MAX) {
         object->buf =
-            object->buf != NULL ? object->buf : buf_new(FILE_INLINE_MAX);
-        return object->buf != NULL ? 0 : -ENOMEM;
+            object->buf != nullptr ? object->buf : buf_new(FILE_INLINE_MAX);
+        return object->buf != nullptr ? 0 : -ENOMEM;
     }
     if (!has_stripe_buffer(object)) {
         object->resolved = file_store_resolve(object->store, object->policy);
     }
     env = file_store_env(object->store, object->resolved);
-    if (env == NULL || size > env->stripe_length) {
-        return env == NULL ? -ENOMEM : -ENOBUFS;
+    if (env == nullptr || size > env->stripe_length) {
+        return env == nullptr ? -ENOMEM : -ENOBUFS;
     }
     if (has_stripe_buffer(object)) {
         return 0;
@@ -64,7 +64,7 @@ static int reserve(struct short_object *object, size_t size)
     if (rc != 0) {
         return rc;
     }
-    if (object->buf != NULL) {
+    if (object->buf != nullptr) {
         memcpy(buf->data, object->buf->data, object->size);
         buf_unref(object->buf);
     }
@@ -115,7 +115,7 @@ static int put_in_parts(const struct short_object *object,
         size_t length = MIN(object->size - at, env->stripe_length);
         struct buf *buf = buf_new(env->stripe_buf_size);
 
-        if (buf == NULL) {
+        if (buf == nullptr) {
             return -ENOMEM;
         }
         memcpy(buf->data, object->buf->data + at, length);
@@ -164,7 +164,7 @@ int short_object_store(const struct short_object *object,
     const struct log_env *env = file_store_env(object->store, object->resolved);
     int rc = -ERR_TOO_WIDE;
 
-    assert(has_stripe_buffer(object) && env != NULL);
+    assert(has_stripe_buffer(object) && env != nullptr);
     for (unsigned i = 0; i < CODES_MAX && rc == -ERR_TOO_WIDE; i++) {
         rc =
             store_in(object, log_env_fit(env), meta->pool(meta, ino), ret_info);
@@ -178,6 +178,6 @@ void short_object_clear(struct short_object *object)
         object->store->short_bytes -= object->buf->size;
     }
     buf_unref(object->buf);
-    object->buf = NULL;
+    object->buf = nullptr;
     object->size = 0;
 }

@@ -44,8 +44,8 @@ static int open_rpc(struct client *client, struct errmsg *msg)
 {
     const Gabion__SavedMount *saved = client->config.predecessor;
     int rc = mount_identity_load(
-        client->config.identity, saved != NULL ? saved->identity : NULL,
-        client_inheritance(client) != NULL, &client->identity, msg);
+        client->config.identity, saved != nullptr ? saved->identity : nullptr,
+        client_inheritance(client) != nullptr, &client->identity, msg);
 
     rc = rc != 0 ? rc : rpc_client_new(true, &client->rpc);
     return rc != 0 ? rc
@@ -61,7 +61,7 @@ static int load_map(struct client *client,
         arena_unpack(&arena, &gabion__cluster_map__descriptor, saved->map.data,
                      saved->map.len);
     int rc =
-        map != NULL ? cluster_map_decode(map, &client->map, msg) : -EBADMSG;
+        map != nullptr ? cluster_map_decode(map, &client->map, msg) : -EBADMSG;
 
     arena_close(&arena);
     return rc;
@@ -85,7 +85,7 @@ static int find_cluster(struct client *client, struct errmsg *msg)
     if (rc != 0) {
         return rc;
     }
-    return saved != NULL
+    return saved != nullptr
                ? load_map(client, saved->nodes, msg)
                : cluster_client_get_map(client->rpc, &query, &client->map, msg);
 }
@@ -200,7 +200,7 @@ static void mark_session(struct client *client)
     }
     if (rc != 0) {
         session_marker_free(client->mark, true);
-        client->mark = NULL;
+        client->mark = nullptr;
         log_info("cannot record the session: if this mount is killed, its "
                  "locks are held until the session times out error=\"%s\"",
                  err_text(rc));
@@ -280,11 +280,11 @@ static int find_root(struct client *client, struct errmsg *msg)
     struct restrictions restrictions;
     int rc = restrictions_find(&client->config, client->identity, client->map,
                                &restrictions, msg);
-    char *path = rc == 0 ? strdup(restrictions.rest) : NULL;
+    char *path = rc == 0 ? strdup(restrictions.rest) : nullptr;
     char *rest = path;
     uint64_t ino = restrictions.ino;
 
-    if (path == NULL) {
+    if (path == nullptr) {
         return rc != 0 ? rc : -ENOMEM;
     }
     client->is_read_only = restrictions.is_read_only;
@@ -292,7 +292,7 @@ static int find_root(struct client *client, struct errmsg *msg)
     client->squash = restrictions.squash;
     client->root_depth = restrictions.depth;
     rc = fs_snapshots_init(client, ino, path, msg);
-    while (rc == 0 && client->snapshot_root == 0 && rest != NULL &&
+    while (rc == 0 && client->snapshot_root == 0 && rest != nullptr &&
            *rest != '\0') {
         const char *name = strsep(&rest, "/");
         Gabion__Attr attr = { .ino = client->config.root, .mode = S_IFDIR };
@@ -335,13 +335,13 @@ static int load_root(struct client *client, const Gabion__SavedRoot *saved)
     client->squash = (Gabion__Squash)saved->squash;
     client->is_squashed = client->squash != GABION__SQUASH__SQUASH_NONE;
     client->snapshot_root = saved->snapshot_root;
-    if (rc == 0 && saved->attr != NULL) {
+    if (rc == 0 && saved->attr != nullptr) {
         inode_load_attr(client->root_inode, saved->attr);
     }
-    if (saved->space != NULL) {
+    if (saved->space != nullptr) {
         client_load_space(client, saved->space);
     }
-    return rc != 0 ? rc : fs_snapshots_init(client, 0, NULL, NULL);
+    return rc != 0 ? rc : fs_snapshots_init(client, 0, nullptr, nullptr);
 }
 
 static int open_locks(struct client *client)
@@ -361,7 +361,8 @@ static int recalled(void *context, uint64_t ino)
 {
     struct client *client = context;
 
-    return client->locks != NULL ? file_locks_recalled(client->locks, ino) : 0;
+    return client->locks != nullptr ? file_locks_recalled(client->locks, ino)
+                                    : 0;
 }
 
 static int open_leases(struct client *client)
@@ -398,7 +399,7 @@ static int open_quotas(struct client *client)
                                     .is_read_only = client->is_read_only,
                                     .get_attr = fs_attr_pending,
                                     .client = client };
-    struct quotas *quotas = NULL;
+    struct quotas *quotas = nullptr;
     int rc = quotas_new(&config, &quotas);
 
     /* The heartbeats have begun already. */
@@ -471,7 +472,7 @@ static int connect_all(struct client *client, struct errmsg *msg)
     if (rc == 0) {
         lease_renewer_set_session(client->renewer, client->session);
         mark_session(client);
-        rc = client_inheritance(client) != NULL
+        rc = client_inheritance(client) != nullptr
                  ? load_root(client, client->config.predecessor->root)
                  : find_root(client, msg);
     }
@@ -533,11 +534,11 @@ int fs_connect(const struct client_config *config,
     struct client *client = calloc(1, sizeof *client);
     int rc;
 
-    if (client == NULL) {
+    if (client == nullptr) {
         return -ENOMEM;
     }
     client->config = *config;
-    (void)pthread_mutex_init(&client->known_root.lock, NULL);
+    (void)pthread_mutex_init(&client->known_root.lock, nullptr);
     unsaved_init(&client->unsaved, config->ledger);
     client->removals.ledger = config->ledger;
     client->is_interrupted = is_interrupted;
@@ -562,7 +563,7 @@ int fs_connect(const struct client_config *config,
         (void)fs_disconnect(client);
         return rc;
     }
-    client->config.predecessor = NULL;
+    client->config.predecessor = nullptr;
     *ret_client = client;
     return 0;
 }
@@ -590,7 +591,7 @@ struct fs_scope fs_scope(const struct client *client)
                        map->nodes[0].address);
     }
     cluster_map_unref(map);
-    if (client->identity != NULL) {
+    if (client->identity != nullptr) {
         role_print(identity_role(client->identity), scope.role);
     }
     return scope;
@@ -631,7 +632,7 @@ static int flush_at_end(struct client *client)
     struct errmsg why;
     int rc;
 
-    if (client->files == NULL) {
+    if (client->files == nullptr) {
         return 0;
     }
     rc = fs_syncfs(client, &why);
@@ -647,13 +648,13 @@ static int finish(struct client *client, bool awaits_writeback)
     int rc;
     int close_rc;
 
-    if (client == NULL) {
+    if (client == nullptr) {
         return 0;
     }
     fs_cancel_waits(client);
     worker_stop(&client->drainer);
     rc = flush_at_end(client);
-    if (client->meta != NULL) {
+    if (client->meta != nullptr) {
         meta_client_stop_retrying(client->meta);
     }
     /* Until now, a hard mount would retry the return of a lease for ever. */
@@ -668,8 +669,8 @@ static int finish(struct client *client, bool awaits_writeback)
     fs_snapshots_stop(client->snapshots);
     quotas_stop(client->quotas);
     atime_writer_free(client->atimes);
-    if (client->renewer != NULL) {
-        lease_renewer_set_session(client->renewer, NULL);
+    if (client->renewer != nullptr) {
+        lease_renewer_set_session(client->renewer, nullptr);
     }
     close_rc = session_end(client->session);
     if (close_rc != 0) {
@@ -684,7 +685,7 @@ static int finish(struct client *client, bool awaits_writeback)
  * waited for dropped data are not sent (W2). */
 void fs_free(struct client *client)
 {
-    if (client == NULL) {
+    if (client == nullptr) {
         return;
     }
     file_store_abandon(client->files);

@@ -132,10 +132,11 @@ static inline const Gabion__SavedMount *client_inheritance(
 {
     const Gabion__SavedMount *saved = client->config.predecessor;
 
-    return saved != NULL && saved->session != NULL && saved->root != NULL &&
-                   saved->nodes != NULL && saved->nodes->map.len > 0
+    return saved != nullptr && saved->session != nullptr &&
+                   saved->root != nullptr && saved->nodes != nullptr &&
+                   saved->nodes->map.len > 0
                ? saved
-               : NULL;
+               : nullptr;
 }
 
 /* Enter the mounted directory in the ledger, if it has changed. */

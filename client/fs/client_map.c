@@ -106,12 +106,12 @@ static int record_map(struct client *client, const struct cluster_map *map)
     Gabion__SavedNodes *saved;
     Gabion__ClusterMap *message;
 
-    if (client->config.ledger == NULL ||
+    if (client->config.ledger == nullptr ||
         __atomic_load_n(&client->has_lost_slots, __ATOMIC_RELAXED)) {
         return 0;
     }
     message = cluster_map_encode(map);
-    if (message == NULL) {
+    if (message == nullptr) {
         return -ENOMEM;
     }
     saved = client_list_nodes(map, &arena);
@@ -120,7 +120,7 @@ static int record_map(struct client *client, const struct cluster_map *map)
     saved->map.len = gabion__cluster_map__pack(message, saved->map.data);
     ledger_put(client->config.ledger, LEDGER_KEY(LEDGER_NODES, 0, 0),
                &saved->base);
-    gabion__cluster_map__free_unpacked(message, NULL);
+    gabion__cluster_map__free_unpacked(message, nullptr);
     arena_close(&arena);
     return 0;
 }

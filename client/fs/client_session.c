@@ -32,7 +32,7 @@ static bool is_open(void *context, uint64_t ino)
                     fs_known_is_written(client, ino)) ||
                    inode_orphaned(client->inodes, ino);
 
-    if (is_held && client->quotas != NULL) {
+    if (is_held && client->quotas != nullptr) {
         quotas_note_nameless(client->quotas, ino);
     }
     return is_held;
@@ -64,7 +64,7 @@ static void lost(void *context, uint64_t number)
     session_marker_set(client->mark, number);
     lease_renewer_session_lost(client->renewer);
     leases_session_lost(client->leases);
-    if (client->locks != NULL) {
+    if (client->locks != nullptr) {
         file_store_session_lost(client->files);
         file_locks_session_lost(client->locks);
     }
@@ -76,7 +76,7 @@ static void woken(void *context)
     struct client *client = context;
 
     (void)__atomic_add_fetch(&client->n_lost, 1, __ATOMIC_RELAXED);
-    if (client->locks != NULL) {
+    if (client->locks != nullptr) {
         file_locks_requeue(client->locks);
     }
 }
@@ -130,7 +130,7 @@ static bool is_fenced(void *context, const Gabion__Op *op)
 {
     struct client *client = context;
 
-    return client->locks != NULL && file_locks_is_fenced(client->locks, op);
+    return client->locks != nullptr && file_locks_is_fenced(client->locks, op);
 }
 
 /* session_config.report */
@@ -178,7 +178,7 @@ static bool is_at_rest(void *context)
 {
     struct client *client = context;
 
-    return lease_renewer_is_idle(client->renewer) && client->locks != NULL &&
+    return lease_renewer_is_idle(client->renewer) && client->locks != nullptr &&
            !file_locks_any_held(client->locks) &&
            !file_store_has_unsaved(client->files) &&
            session_n_deferred(client->session) == 0;
@@ -307,7 +307,7 @@ static int create_above(struct client *client,
     Gabion__SetAttr owner = GABION__SET_ATTR__INIT;
     Gabion__Link link = GABION__LINK__INIT;
     struct inode *inode; /* held, so that no heartbeat releases the draft */
-    int rc = inode_hold(client->inodes, ino, NULL, &inode);
+    int rc = inode_hold(client->inodes, ino, nullptr, &inode);
 
     if (rc != 0) {
         return rc;
@@ -478,9 +478,9 @@ static void explain_no_quorum(struct client *client, struct errmsg *msg)
             .cluster = client->map->id,
             .deadline_ms = clock_mono_ms() + EXPLAIN_MS,
         };
-        struct cluster_map *map = NULL;
+        struct cluster_map *map = nullptr;
 
-        assert(query.nodes != NULL);
+        assert(query.nodes != nullptr);
         rc = cluster_client_get_map(client->rpc, &query, &map, &why);
         cluster_map_unref(map);
     }
@@ -502,9 +502,9 @@ int client_open_session(struct client *client, struct errmsg *msg)
                                 ? clock_mono_ms() + client->config.timeout_ms
                                 : 0,
         .inherited_number =
-            client_inheritance(client) != NULL ? client->config.session : 0,
+            client_inheritance(client) != nullptr ? client->config.session : 0,
         .wants_grants = client_has_leases(client),
-        .may_be_dormant = client->config.description.load != NULL &&
+        .may_be_dormant = client->config.description.load != nullptr &&
                           !client->config.description.is_gateway,
         .qualify = qualify,
         .is_open = is_open,

@@ -49,7 +49,7 @@ static int inspect(struct client *client, struct subject *subject)
         return rc;
     }
     subject->state = describe(subject->info);
-    if (subject->file != NULL) {
+    if (subject->file != nullptr) {
         file_meta_revalidate(subject->file, subject->info->attr);
     }
     return 0;
@@ -96,8 +96,8 @@ static int subject_open(struct client *client,
 
 static void subject_close(struct subject *subject)
 {
-    gabion__inode_info__free_unpacked(subject->info, NULL);
-    if (subject->file != NULL) {
+    gabion__inode_info__free_unpacked(subject->info, nullptr);
+    if (subject->file != nullptr) {
         inode_close(subject->inode);
     }
     inode_put(subject->inode);

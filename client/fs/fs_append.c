@@ -114,7 +114,7 @@ static int new_lock(const struct fs_file *handle, struct append_lock **ret_lock)
 {
     struct inode *inode = handle->inode;
     struct append_lock *lock = calloc(1, sizeof *lock);
-    int rc = lock != NULL ? inode_open(inode, &lock->file) : -ENOMEM;
+    int rc = lock != nullptr ? inode_open(inode, &lock->file) : -ENOMEM;
 
     if (rc != 0) {
         free(lock);
@@ -145,7 +145,8 @@ static int release(struct client *client,
 
     assert(lock->holder.is_idle);
     lock->lock.type = FILE_LOCK_NONE;
-    rc = file_locks_set_leased(client->locks, &lock->lock, &lock->holder, NULL);
+    rc = file_locks_set_leased(client->locks, &lock->lock, &lock->holder,
+                               nullptr);
     if (rc == -ERR_NEEDS_SHARD) {
         rc = commit(lock->file);
     }
@@ -169,7 +170,7 @@ static int ensure_lock(const struct fs_caller *caller,
     for (;;) {
         int rc = 0;
 
-        if (*lock == NULL) {
+        if (*lock == nullptr) {
             rc = new_lock(handle, lock);
             rc = rc != 0 ? rc : acquire(caller, *lock);
         }
@@ -182,7 +183,7 @@ static int ensure_lock(const struct fs_caller *caller,
             return rc;
         }
         (void)release(client, *lock, file_flush_keep_errors);
-        *lock = NULL;
+        *lock = nullptr;
     }
 }
 
@@ -247,17 +248,17 @@ static struct append_lock *take_retained(struct fs_appends *appends,
     struct append_lock *lock;
 
     if (appends->n_retained == 0) {
-        return NULL;
+        return nullptr;
     }
     LOCK_GUARD(&appends->mutex);
     LIST_FOREACH (lock, &appends->retained, link) {
         if (lock->inode == inode &&
-            (handle == NULL || lock->handle == handle)) {
+            (handle == nullptr || lock->handle == handle)) {
             remove_locked(appends, lock);
             return lock;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Count a tick, and release the locks that have expired, or `all` of them.
@@ -270,7 +271,7 @@ static bool expire(struct fs_appends *appends, bool all)
     bool has_more;
 
     (void)pthread_mutex_lock(&appends->mutex);
-    for (lock = LIST_FIRST(&appends->retained); lock != NULL; lock = next) {
+    for (lock = LIST_FIRST(&appends->retained); lock != nullptr; lock = next) {
         next = LIST_NEXT(lock, link);
         lock->n_ticks += lock->is_expiring && appends->n_replying == 0;
         if (all || lock->n_ticks >= RETAINED_TICKS) {
@@ -283,7 +284,7 @@ static bool expire(struct fs_appends *appends, bool all)
     appends->is_ticking = has_more;
     appends->is_releasing = !LIST_EMPTY(&expired);
     (void)pthread_mutex_unlock(&appends->mutex);
-    for (lock = LIST_FIRST(&expired); lock != NULL; lock = next) {
+    for (lock = LIST_FIRST(&expired); lock != nullptr; lock = next) {
         next = LIST_NEXT(lock, link);
         (void)release(appends->client, lock, file_flush_keep_errors);
     }
@@ -306,7 +307,7 @@ bool fs_append_begin_reply(const struct fs_file *handle)
     }
     LOCK_GUARD(&appends->mutex);
     for (struct append_lock *lock = LIST_FIRST(&appends->retained);
-         lock != NULL; lock = LIST_NEXT(lock, link)) {
+         lock != nullptr; lock = LIST_NEXT(lock, link)) {
         lock->is_expiring = lock->is_expiring || lock->handle == handle;
         retains |= lock->handle == handle;
     }
@@ -325,7 +326,7 @@ void fs_append_release(const struct fs_file *handle)
     struct append_lock *lock =
         take_retained(handle->client->appends, handle->inode, handle);
 
-    if (lock != NULL) {
+    if (lock != nullptr) {
         (void)release(handle->client, lock, file_flush_keep_errors);
     }
 }
@@ -354,10 +355,10 @@ int fs_append_save(const struct fs_file *handle,
 int fs_append_load(const struct fs_file *handle,
                    const Gabion__SavedHandle *saved)
 {
-    struct append_lock *lock = NULL;
-    int rc = saved->append_lock != NULL ? new_lock(handle, &lock) : 0;
+    struct append_lock *lock = nullptr;
+    int rc = saved->append_lock != nullptr ? new_lock(handle, &lock) : 0;
 
-    if (lock == NULL) {
+    if (lock == nullptr) {
         return rc;
     }
     lock->lock.owner = saved->append_owner;
@@ -411,11 +412,11 @@ static bool has_earlier_locked(const struct fs_appends *appends,
 {
     const struct append_request *other = LIST_FIRST(&appends->requests);
 
-    while (other != NULL && (other->inode != request->inode ||
-                             other->offset >= request->offset)) {
+    while (other != nullptr && (other->inode != request->inode ||
+                                other->offset >= request->offset)) {
         other = LIST_NEXT(other, link);
     }
-    return other != NULL;
+    return other != nullptr;
 }
 
 /* Wait until the requests before this one are done. */
@@ -484,7 +485,8 @@ bool fs_append_is_overruled(const struct fs_caller *caller,
                      io->offset == inode_size_kernel_end(handle->inode).most;
 
     assert(io->is_append);
-    if (io->probe == NULL || continues || is_at_owned_end(handle, io->offset)) {
+    if (io->probe == nullptr || continues ||
+        is_at_owned_end(handle, io->offset)) {
         return false;
     }
     switch (io->probe((uint32_t)caller->pid).kind) {
@@ -505,7 +507,7 @@ bool fs_append_is_requested(const struct fs_caller *caller,
     struct kernel_end end;
 
     assert(!io->is_append);
-    if (io->probe == NULL || is_at_owned_end(handle, io->offset)) {
+    if (io->probe == nullptr || is_at_owned_end(handle, io->offset)) {
         return false;
     }
     end = inode_size_kernel_end(handle->inode);
@@ -521,11 +523,12 @@ static int append(const struct fs_caller *caller,
                   const void *data)
 {
     struct fs_appends *appends = handle->client->appends;
-    struct append_lock *lock = take_retained(appends, handle->inode, NULL);
+    struct append_lock *lock = take_retained(appends, handle->inode, nullptr);
     int release_rc;
     int rc;
 
-    if (lock == NULL && !io->may_continue && inode_begin_owned(handle->inode)) {
+    if (lock == nullptr && !io->may_continue &&
+        inode_begin_owned(handle->inode)) {
         const struct leased_write write = { .inode = handle->inode,
                                             .bytes = BYTE_SET_ALL,
                                             .cover = WRITE_OWNED };
@@ -537,8 +540,8 @@ static int append(const struct fs_caller *caller,
         return rc != 0 ? rc : fs_commit_unleased(handle, &write);
     }
     rc = ensure_lock(caller, handle, &lock);
-    assert(rc != 0 || lock != NULL);
-    if (lock == NULL) {
+    assert(rc != 0 || lock != nullptr);
+    if (lock == nullptr) {
         return rc;
     }
     if (rc == 0) {
@@ -590,11 +593,11 @@ int fs_appends_new(struct client *client, struct fs_appends **ret_appends)
     struct fs_appends *appends = calloc(1, sizeof *appends);
     int rc;
 
-    if (appends == NULL) {
+    if (appends == nullptr) {
         return -ENOMEM;
     }
     appends->client = client;
-    (void)pthread_mutex_init(&appends->mutex, NULL);
+    (void)pthread_mutex_init(&appends->mutex, nullptr);
     clock_cond_init(&appends->request_ended);
     rc = worker_start(&appends->timer, "append_timer", tick, appends, 0);
     if (rc != 0) {
@@ -607,7 +610,7 @@ int fs_appends_new(struct client *client, struct fs_appends **ret_appends)
 
 void fs_appends_stop(struct fs_appends *appends)
 {
-    if (appends != NULL) {
+    if (appends != nullptr) {
         worker_stop(&appends->timer);
         (void)expire(appends, true);
     }
@@ -615,7 +618,7 @@ void fs_appends_stop(struct fs_appends *appends)
 
 void fs_appends_free(struct fs_appends *appends)
 {
-    if (appends != NULL) {
+    if (appends != nullptr) {
         assert(LIST_EMPTY(&appends->retained) &&
                LIST_EMPTY(&appends->requests));
         (void)pthread_cond_destroy(&appends->request_ended);

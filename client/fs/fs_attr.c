@@ -22,9 +22,9 @@ static void revalidate_data(struct inode *inode,
                             const Gabion__Attr *attr,
                             bool is_current)
 {
-    struct file *file = S_ISREG(attr->mode) ? inode_find_file(inode) : NULL;
+    struct file *file = S_ISREG(attr->mode) ? inode_find_file(inode) : nullptr;
 
-    if (file != NULL) {
+    if (file != nullptr) {
         file_meta_revalidate(file, attr);
         if (is_current) {
             file_set_policy(file, attr->policy);
@@ -140,7 +140,7 @@ static bool overlay_pending(struct file *file, Gabion__Attr *attr)
     struct inode_edit edit = { 0 };
     struct file_set set;
 
-    if (file == NULL) {
+    if (file == nullptr) {
         return true;
     }
     file_overlay_attr(file, &data);
@@ -181,7 +181,7 @@ static bool may_change_unseen(struct inode *inode, enum attr_use use)
 
 void fs_attr_overlay(struct inode *inode, Gabion__Attr *attr)
 {
-    struct file *file = S_ISREG(attr->mode) ? inode_find_file(inode) : NULL;
+    struct file *file = S_ISREG(attr->mode) ? inode_find_file(inode) : nullptr;
 
     (void)overlay_pending(file, attr);
     file_put(file);
@@ -208,9 +208,9 @@ int fs_revalidate(struct client *client,
 {
     int rc = fs_attr_get(client, inode, ret_attr);
     struct file *file =
-        rc == 0 && S_ISREG(ret_attr->mode) ? inode_find_file(inode) : NULL;
+        rc == 0 && S_ISREG(ret_attr->mode) ? inode_find_file(inode) : nullptr;
 
-    if (file != NULL) {
+    if (file != nullptr) {
         rc = file_drop_overtaken(file, waits_for_nodes);
         file_put(file);
     }
@@ -223,7 +223,7 @@ void fs_fill_attr(const struct client *client,
                   enum attr_use use,
                   struct fs_attr *ret_attr)
 {
-    struct file *file = S_ISREG(attr->mode) ? inode_find_file(inode) : NULL;
+    struct file *file = S_ISREG(attr->mode) ? inode_find_file(inode) : nullptr;
     int64_t read_ns = inode_info(inode).read_ns;
     uint32_t stamp = inode_size_stamp(inode);
     Gabion__Attr latest = *attr;
@@ -235,14 +235,14 @@ void fs_fill_attr(const struct client *client,
     if (read_ns > latest.ctime_ns) { /* no change since this client's read */
         latest.atime_ns = MAX(latest.atime_ns, read_ns);
     }
-    if (file != NULL && file_may_be_overtaken(file)) {
+    if (file != nullptr && file_may_be_overtaken(file)) {
         ret_attr->cache_ms = 0; /* until fs_getattr() has checked that */
     }
     if (!overlay_pending(file, &latest) &&
         (use != ATTR_FOR_STAT || !count_space(file, &latest))) {
         ret_attr->cache_ms = 0;
     }
-    if (file != NULL && may_change_unseen(inode, use)) {
+    if (file != nullptr && may_change_unseen(inode, use)) {
         ret_attr->cache_ms = 0;
     }
     file_put(file);
@@ -273,7 +273,7 @@ int fs_get_inode(struct client *client,
 
 int fs_attr_pending(struct client *client, uint64_t ino, Gabion__Attr *ret_attr)
 {
-    struct inode *inode = NULL;
+    struct inode *inode = nullptr;
     int rc = fs_get_inode(client, ino, &inode, ret_attr);
 
     if (rc == 0) {
@@ -321,11 +321,11 @@ int fs_getattr(struct client *client, uint64_t ino, struct fs_attr *ret_attr)
 /* The mode of `attr`, with a change that file_defer_attr() has buffered. */
 uint32_t fs_current_mode(struct inode *inode, const Gabion__Attr *attr)
 {
-    struct file *file = S_ISREG(attr->mode) ? inode_find_file(inode) : NULL;
+    struct file *file = S_ISREG(attr->mode) ? inode_find_file(inode) : nullptr;
     struct file_set set = { .valid = 0 };
     Gabion__Attr latest;
 
-    if (file != NULL) {
+    if (file != nullptr) {
         file_deferred_attr(file, &set);
         file_put(file);
     }

@@ -78,8 +78,8 @@ void fs_cache_detach(struct client *client)
 {
     worker_stop(&client->connector);
     fs_cache_stop(client);
-    inode_table_set_kernel(client->inodes, NULL, NULL, NULL);
-    client->cache = (struct fs_cache_hooks){ .context = NULL };
+    inode_table_set_kernel(client->inodes, nullptr, nullptr, nullptr);
+    client->cache = (struct fs_cache_hooks){ .context = nullptr };
 }
 
 /* -------------------------------------------------------------------- open */
@@ -180,7 +180,7 @@ void fs_cache_getattr(struct fs_file *file,
             inode_get(client->inodes, inode_number(file->inode), &result.inode);
     }
     if (rc != 0) {
-        done(context, rc, NULL);
+        done(context, rc, nullptr);
         return;
     }
     inode_pages_begin_getattr(result.inode);
@@ -191,7 +191,7 @@ void fs_cache_getattr(struct fs_file *file,
     /* A refresh would make the kernel discard the reply. */
     is_urgent = rc == 0 && fs_cache_lower_size(client, result.inode, thread);
     if (rc != 0) {
-        done(context, fs_stale_if_missing(rc), NULL);
+        done(context, fs_stale_if_missing(rc), nullptr);
     } else if (fs_attr_is_in_cache(result.inode, &result.attr) || is_urgent) {
         finish_getattr(&result);
     } else {
@@ -275,9 +275,9 @@ bool fs_cache_try_stat(struct client *client,
         return false;
     }
     if (rc == -ENOENT && fs_cache_is_left_behind(client, thread, ino)) {
-        done(context, -ESTALE, NULL);
+        done(context, -ESTALE, nullptr);
     } else if (rc != 0) {
-        done(context, fs_stale_unless_directory(client, ino, rc), NULL);
+        done(context, fs_stale_unless_directory(client, ino, rc), nullptr);
     } else {
         finish_stat(&result, thread);
     }
@@ -383,7 +383,7 @@ static int keep_pages(const struct fs_caller *caller,
                       const struct fs_io *io,
                       const void *data)
 {
-    struct fs_file *copy = NULL;
+    struct fs_file *copy = nullptr;
     int rc = open_conflict(caller, handle, &copy);
     int close_rc;
 
@@ -391,7 +391,7 @@ static int keep_pages(const struct fs_caller *caller,
         return rc;
     }
     rc = fs_write_io(caller, copy, io, data);
-    close_rc = fs_close(copy, NULL, NULL);
+    close_rc = fs_close(copy, nullptr, nullptr);
     return rc != 0 ? rc : close_rc;
 }
 

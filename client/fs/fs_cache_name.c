@@ -74,7 +74,7 @@ static int begin_checked(struct client *client,
     int rc = fs_lookup_begin(client, name->parent, name->name, ret_lookup);
     int check_rc = 0;
 
-    if (name->check != NULL && (rc == 0 || rc == -ENOENT)) {
+    if (name->check != nullptr && (rc == 0 || rc == -ENOENT)) {
         check_rc =
             name->check(name->context, rc == 0 ? ret_lookup->attr.ino : 0);
     }
@@ -110,7 +110,7 @@ int fs_cache_lookup(struct client *client,
     }
     rc = begin_checked(client, name, &lookup);
     checked.stamp = lookup.query.stamp;
-    checked.inode = rc == 0 ? lookup.inode : NULL;
+    checked.inode = rc == 0 ? lookup.inode : nullptr;
     checked.attr = &lookup.attr;
     verdict = rename_guard_check(client->renames, &checked);
     if (rc != 0) {
@@ -194,7 +194,7 @@ int fs_cache_create(const struct fs_caller *caller,
 
     for (unsigned i = 0; i < CREATES_MAX && rc == -EAGAIN; i++) {
         rc = fs_create(caller, parent, name, mode, flags, ret_created);
-        if (rc != -EEXIST || (flags & O_EXCL) != 0 || name == NULL) {
+        if (rc != -EEXIST || (flags & O_EXCL) != 0 || name == nullptr) {
             return rc;
         }
         rc = lose_create(caller, parent, name, flags, ret_created);

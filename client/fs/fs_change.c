@@ -20,8 +20,8 @@ static int begin_change(struct client *client,
                         bool is_writeback)
 {
     const struct file_lock_holder *holder =
-        handle != NULL ? &handle->locks : NULL;
-    int rc = handle != NULL ? fs_check_handle(handle) : 0;
+        handle != nullptr ? &handle->locks : nullptr;
+    int rc = handle != nullptr ? fs_check_handle(handle) : 0;
 
     if (rc == 0) {
         rc = session_is_evicted(client->session) ? -EIO
@@ -30,7 +30,7 @@ static int begin_change(struct client *client,
     if (rc != 0) {
         return rc;
     }
-    rc = holder != NULL ? file_locks_check(client->locks, ino, holder) : 0;
+    rc = holder != nullptr ? file_locks_check(client->locks, ino, holder) : 0;
     if (rc == 0) {
         rc = file_locks_check_change(client->locks, ino, holder, is_writeback);
     }
@@ -53,15 +53,16 @@ int fs_change_begin(struct client *client,
                     struct file **ret_file)
 {
     struct file *file = file_find(client->files, ino);
-    int rc = file != NULL ? begin_change(client, ino, file, handle, false) : 0;
+    int rc =
+        file != nullptr ? begin_change(client, ino, file, handle, false) : 0;
 
     if (rc != 0) {
         file_put(file);
         return rc;
     }
-    if (handle != NULL) {
+    if (handle != nullptr) {
         fs_note_writer(handle);
-    } else if (file != NULL) { /* futimens(2) and fchmod(2) pass no handle */
+    } else if (file != nullptr) { /* futimens(2) and fchmod(2) pass no handle */
         file_note_change(file);
     }
     *ret_file = file;
@@ -70,7 +71,7 @@ int fs_change_begin(struct client *client,
 
 void fs_change_end(struct file *file)
 {
-    if (file != NULL) {
+    if (file != nullptr) {
         file_end_change(file);
         file_put(file);
     }
@@ -81,7 +82,7 @@ void fs_change_end(struct file *file)
 int fs_commit_deferred_attr(struct inode *inode)
 {
     struct file *file = inode_find_file(inode);
-    int rc = file != NULL ? file_commit_deferred_attr(file) : 0;
+    int rc = file != nullptr ? file_commit_deferred_attr(file) : 0;
 
     file_put(file);
     return rc;
@@ -111,8 +112,9 @@ static void begin_effect(struct client *client,
                          struct fs_effect *effect,
                          const struct fs_effect *begun)
 {
-    assert((effect->parent != 0) == (effect->name != NULL));
-    assert(effect->change.inode == NULL && effect->directory.inode == NULL);
+    assert((effect->parent != 0) == (effect->name != nullptr));
+    assert(effect->change.inode == nullptr &&
+           effect->directory.inode == nullptr);
     if (effect->ino != 0 && effect->ino != begun->ino) {
         (effect->is_victim ? inode_removal_begin : inode_change_begin)(
             client->inodes, effect->ino, &effect->change);
@@ -139,7 +141,7 @@ static void invalidate_others(struct client *client,
         if (ino != 0 && ino != effects[0].ino && ino != effects[0].parent &&
             ino != effects[1].ino && ino != effects[1].parent) {
             inode_change_begin(client->inodes, ino, &change);
-            inode_change_end(&change, NULL);
+            inode_change_end(&change, nullptr);
             inode_recall(client->inodes, ino);
         }
     }
@@ -158,7 +160,7 @@ void fs_invalidate_names(struct client *client,
         leases_invalidate(client->leases, effect->parent, effect->ino);
         if (rc != -EEXIST && rc != -ENOENT && rc != -ENOTEMPTY) {
             name_cache_note(client->names, effect->parent, effect->name,
-                            NAME_REMOVED, NULL, false);
+                            NAME_REMOVED, nullptr, false);
         }
     }
 }
@@ -170,7 +172,7 @@ int fs_submit(struct client *client, struct fs_submission *submission)
     uint64_t ino = effects[0].parent != 0 ? effects[0].parent : effects[0].ino;
     int rc;
 
-    assert(ino != 0 && result->reply == NULL);
+    assert(ino != 0 && result->reply == nullptr);
     if (submission->op->now_ns == 0) {
         submission->op->now_ns = clock_real_ns();
     }
@@ -193,7 +195,7 @@ int fs_submit(struct client *client, struct fs_submission *submission)
     }
     if (rc != 0) {
         fs_invalidate_names(client, submission, rc);
-    } else if (result->reply != NULL && !client->config.whole_files_only) {
+    } else if (result->reply != nullptr && !client->config.whole_files_only) {
         for (size_t i = 0; i < result->reply->n_result; i++) {
             invalidate_others(client, effects, result->reply->result[i]);
         }
@@ -219,7 +221,7 @@ int fs_submit_change(struct client *client,
     }
     rc = fs_submit(client, &submission);
     attr = session_result_attr(&submission.result, ino);
-    if (rc == 0 && attr == NULL) {
+    if (rc == 0 && attr == nullptr) {
         rc = -EPROTO;
     }
     if (rc == 0 && !fs_attr_cached(inode, ret_attr)) {

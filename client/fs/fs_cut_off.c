@@ -20,19 +20,19 @@ bool fs_is_cut_off(const struct client *client, uint64_t ino)
 
 void fs_cut_off_begin(const struct client *client, uint64_t ino)
 {
-    assert(fetching.client == NULL);
+    assert(fetching.client == nullptr);
     fetching.client = client;
     fetching.ino = ino;
 }
 
 void fs_cut_off_end(void)
 {
-    fetching.client = NULL;
+    fetching.client = nullptr;
 }
 
 bool fs_outage_ends_wait(void)
 {
-    return fetching.client != NULL &&
+    return fetching.client != nullptr &&
            fs_is_cut_off(fetching.client, fetching.ino);
 }
 
@@ -52,7 +52,7 @@ int fs_mounted_attr_get(struct client *client,
 {
     int rc;
 
-    fs_cut_off_begin(inode_last_attr(dir).mode != 0 ? client : NULL,
+    fs_cut_off_begin(inode_last_attr(dir).mode != 0 ? client : nullptr,
                      inode_number(dir));
     rc = fs_outage_ends_wait() ? -EINTR : fs_attr_get(client, dir, ret_attr);
     if (rc != 0 && fs_outage_ends_wait()) {

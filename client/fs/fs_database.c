@@ -84,7 +84,7 @@ static int check_alone(struct fs_file *handle, Gabion__LockFile lock)
 
     lock.type = FILE_LOCK_EXCLUSIVE;
     lock.waits = false; /* a queued request would look like another mount */
-    rc = file_locks_find(handle->client->locks, &lock, &found, NULL);
+    rc = file_locks_find(handle->client->locks, &lock, &found, nullptr);
     return rc != 0 ? rc : fs_database_check_holder(handle, &found);
 }
 

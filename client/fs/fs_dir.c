@@ -85,8 +85,8 @@ struct fs_dir {
 
 static void release_ahead(struct page_ahead *ahead)
 {
-    if (ahead != NULL && --ahead->n_users == 0) {
-        gabion__read_dir_reply__free_unpacked(ahead->page, NULL);
+    if (ahead != nullptr && --ahead->n_users == 0) {
+        gabion__read_dir_reply__free_unpacked(ahead->page, nullptr);
         (void)pthread_mutex_destroy(&ahead->lock);
         free(ahead);
     }
@@ -94,11 +94,11 @@ static void release_ahead(struct page_ahead *ahead)
 
 static void drop_page(struct fs_dir *dir)
 {
-    gabion__read_dir_reply__free_unpacked(dir->page, NULL);
+    gabion__read_dir_reply__free_unpacked(dir->page, nullptr);
     release_ahead(dir->ahead);
-    dir->ahead = NULL;
+    dir->ahead = nullptr;
     dir->inherited_end = 0;
-    dir->page = NULL;
+    dir->page = nullptr;
     dir->next = 0;
 }
 
@@ -113,14 +113,15 @@ void fs_closedir(struct fs_dir *dir)
 static int new_dir(struct client *client, uint64_t ino, struct fs_dir **ret_dir)
 {
     struct fs_dir *dir = calloc(1, sizeof *dir);
-    int rc = dir != NULL ? inode_hold(client->inodes, ino, NULL, &dir->inode)
-                         : -ENOMEM;
+    int rc = dir != nullptr
+                 ? inode_hold(client->inodes, ino, nullptr, &dir->inode)
+                 : -ENOMEM;
 
     if (rc != 0) {
         free(dir);
         return rc;
     }
-    (void)pthread_mutex_init(&dir->lock, NULL);
+    (void)pthread_mutex_init(&dir->lock, nullptr);
     dir->client = client;
     *ret_dir = dir;
     return 0;
@@ -181,7 +182,7 @@ struct fs_cache_mode fs_cache_opendir(struct fs_dir *dir)
 
 void fs_cache_show_snapdir(struct fs_dir *dir)
 {
-    dir->shows_snapdir = dir->client->config.snapdir != NULL;
+    dir->shows_snapdir = dir->client->config.snapdir != nullptr;
 }
 
 int fs_fsyncdir(struct fs_dir *dir)
@@ -196,7 +197,7 @@ int fs_fsyncdir(struct fs_dir *dir)
 
 static uint64_t end_cookie(const struct fs_dir *dir)
 {
-    return dir->page != NULL ? dir->end : dir->inherited_end;
+    return dir->page != nullptr ? dir->end : dir->inherited_end;
 }
 
 void fs_dir_save(const struct fs_dir *dir, Gabion__SavedHandle *saved)
@@ -238,7 +239,7 @@ int fs_dir_load(struct client *client,
         dir->is_cached = !saved->bypasses_cache;
         dir->inherited_end = saved->end_cookie;
         dir->shows_snapdir =
-            saved->shows_snapdir && client->config.snapdir != NULL;
+            saved->shows_snapdir && client->config.snapdir != nullptr;
         *ret_dir = dir;
     }
     return rc;
@@ -254,7 +255,7 @@ static uint32_t page_limit(const struct fs_dir *dir, uint64_t after)
     if (after == 0) {
         return NAME_PAGE_FIRST;
     }
-    if (last == NULL || last->n_entry == 0 ||
+    if (last == nullptr || last->n_entry == 0 ||
         last->entry[last->n_entry - 1]->cookie != after) {
         return PAGE_ENTRIES_MIN;
     }
@@ -271,7 +272,7 @@ static void fetch_page_ahead(struct pool_job *job)
     if (ahead->is_claimed ||
         name_fetch_page(ahead->names, ahead->ino, ahead->after, NAME_PAGE_MAX,
                         &ahead->page, &stamp) != 0) {
-        ahead->page = NULL;
+        ahead->page = nullptr;
     }
     (void)pthread_mutex_unlock(&ahead->lock);
     release_ahead(ahead);
@@ -283,10 +284,10 @@ static void begin_ahead(struct fs_dir *dir)
 {
     uint64_t ino = inode_number(dir->inode);
 
-    assert(dir->ahead == NULL && dir->next == 0);
+    assert(dir->ahead == nullptr && dir->next == 0);
     if (dir->page->n_entry == NAME_PAGE_MAX && !dir->page->end &&
         inode_is_untouched(dir->client->inodes, ino, dir->started) &&
-        (dir->ahead = malloc(sizeof *dir->ahead)) != NULL) {
+        (dir->ahead = malloc(sizeof *dir->ahead)) != nullptr) {
         *dir->ahead = (struct page_ahead){
             .job.run = fetch_page_ahead,
             .names = dir->client->names,
@@ -302,26 +303,26 @@ static void begin_ahead(struct fs_dir *dir)
 static int load_page(struct fs_dir *dir, uint64_t after)
 {
     struct page_ahead *ahead = dir->ahead;
-    Gabion__ReadDirReply *page = NULL;
+    Gabion__ReadDirReply *page = nullptr;
     inode_stamp stamp = 0;
     int rc = 0;
 
-    assert(ahead == NULL || dir->page != NULL);
-    if (ahead != NULL && ahead->after == after &&
+    assert(ahead == nullptr || dir->page != nullptr);
+    if (ahead != nullptr && ahead->after == after &&
         clock_mutex_lock(&ahead->lock, clock_mono_ms() + AHEAD_PATIENCE_MS)) {
         page = ahead->page;
-        ahead->page = NULL;
+        ahead->page = nullptr;
         ahead->is_claimed = true;
         (void)pthread_mutex_unlock(&ahead->lock);
     }
-    if (page == NULL) {
+    if (page == nullptr) {
         rc = name_fetch_page(dir->client->names, inode_number(dir->inode),
                              after, page_limit(dir, after), &page, &stamp);
     }
     if (rc != 0) {
         return rc;
     }
-    if (dir->page == NULL) {
+    if (dir->page == nullptr) {
         dir->started = stamp;
         dir->end =
             dir->inherited_end != 0 ? dir->inherited_end : page->next_cookie;
@@ -339,7 +340,7 @@ static bool seek_in_page(struct fs_dir *dir, uint64_t after)
 {
     const Gabion__ReadDirReply *page;
 
-    if (dir->page == NULL || after < dir->after) {
+    if (dir->page == nullptr || after < dir->after) {
         return false;
     }
     page = dir->page;
@@ -363,7 +364,7 @@ static int next_entry(struct fs_dir *dir,
     const Gabion__ReadDirReply *page;
     int rc = seek_in_page(dir, after) ? 0 : load_page(dir, after);
 
-    *ret_entry = NULL;
+    *ret_entry = nullptr;
     if (rc != 0) {
         return rc == -ENOENT || rc == -ESTALE ? 0 : rc;
     }
@@ -421,7 +422,7 @@ static bool add_with_attr(struct listing *listing,
     }
     name_ms = inode_export_name(inode, parent, query->stamp, query->is_shared);
     if (name_ms == 0 && client->config.entry_ms == 0 &&
-        client->cache.invalidate_attr != NULL) {
+        client->cache.invalidate_attr != nullptr) {
         return add_dirent(listing, &dirent);
     }
     fs_fill_entry(client, inode, &attr, name_ms, &result);
@@ -508,7 +509,7 @@ static int list_locked(struct listing *listing, uint64_t offset)
         if (rc != 0) {
             return listing->has_entries ? 0 : rc;
         }
-        if (entry == NULL || !add_entry(listing, entry)) {
+        if (entry == nullptr || !add_entry(listing, entry)) {
             return 0;
         }
         after = entry->cookie;
@@ -554,7 +555,7 @@ static int check_end_locked(struct fs_dir *dir)
     Gabion__Attr attr;
     int rc = fs_attr_get(dir->client, dir->inode, &attr);
 
-    assert(dir->page == NULL); /* a rewind must fetch the names again */
+    assert(dir->page == nullptr); /* a rewind must fetch the names again */
     rc = rc != 0 ? rc : fs_dir_check_replaced(dir->client, attr);
     if (rc == -ENOENT || (rc == 0 && attr.nlink == 0)) {
         return is_kept ? -ESTALE : 0;

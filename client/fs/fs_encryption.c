@@ -75,7 +75,8 @@ static int check_contents(struct client *client,
         return 0;
     }
     rc = leases_flush(client->leases);
-    return rc != 0 ? rc : plaintext_search(client->meta, moved, refuse, NULL);
+    return rc != 0 ? rc
+                   : plaintext_search(client->meta, moved, refuse, nullptr);
 }
 
 /* A file from before its directory was encrypted can still change its name. */

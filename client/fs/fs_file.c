@@ -130,9 +130,9 @@ int fs_open(const struct fs_caller *caller,
             int flags,
             struct fs_file **ret_file)
 {
-    struct fs_file *handle = NULL;
-    struct inode *inode = NULL;
-    struct file *changed = NULL;
+    struct fs_file *handle = nullptr;
+    struct inode *inode = nullptr;
+    struct file *changed = nullptr;
     int rc = 0;
 
     if ((flags & (O_ACCMODE | O_TRUNC)) != O_RDONLY) {
@@ -142,7 +142,7 @@ int fs_open(const struct fs_caller *caller,
                 : fs_versions_keep(caller->client, ino, (flags & O_TRUNC) != 0);
     }
     if (rc == 0 && (flags & O_TRUNC) != 0) {
-        rc = fs_change_begin(caller->client, ino, NULL, &changed);
+        rc = fs_change_begin(caller->client, ino, nullptr, &changed);
     }
     if (rc == 0) {
         rc = inode_get(caller->client->inodes, ino, &inode);
@@ -155,7 +155,7 @@ int fs_open(const struct fs_caller *caller,
     }
     if (rc == 0) {
         *ret_file = handle;
-    } else if (handle != NULL) {
+    } else if (handle != nullptr) {
         fs_free_handle(handle);
     }
     inode_put(inode);
@@ -190,7 +190,7 @@ int fs_create(const struct fs_caller *caller,
 
     body.parent = parent;
     body.mode = S_IFREG | (mode & 07777u);
-    body.is_draft = name == NULL;
+    body.is_draft = name == nullptr;
     creator.opens_to_write = (flags & O_ACCMODE) != O_RDONLY;
     rc = fs_create_inode(&creator, &body, body.is_draft ? "" : name, &inode,
                          &attr);
@@ -258,7 +258,7 @@ static void expect_close(struct fs_file *file, int64_t until_ms)
 {
     _Atomic int64_t *closing_ms = atomic_load(&file->closing_ms);
 
-    if (closing_ms != NULL) {
+    if (closing_ms != nullptr) {
         atomic_store(closing_ms, until_ms);
     }
 }
@@ -364,7 +364,7 @@ int fs_close(struct fs_file *file, fs_done_cb *closed, void *context)
     }
     rc = flush_on_close(file, has_locks);
     fs_end_writer(file);
-    rc = rc != 0 ? rc : fs_lock_before_close(file, NULL, has_locks);
+    rc = rc != 0 ? rc : fs_lock_before_close(file, nullptr, has_locks);
     fs_append_release(file);
     (void)fs_log_failure(file, "write back after close", rc);
     file_locks_close(locks, ino, &file->locks,
@@ -372,7 +372,7 @@ int fs_close(struct fs_file *file, fs_done_cb *closed, void *context)
     if (rc == 0 && inode_info(file->inode).n_open == 1) {
         leases_release_ranges(file->client->leases, ino);
     }
-    if (closed != NULL) {
+    if (closed != nullptr) {
         closed(context, rc);
     }
     fs_free_handle(file);

@@ -84,9 +84,9 @@ int fs_check_write_flags(const struct fs_file *handle,
 static int stop_buffering(struct client *client, struct inode *inode)
 {
     int rc = leases_expose(client->leases, inode_number(inode), 0);
-    struct file *file = rc == 0 ? inode_find_file(inode) : NULL;
+    struct file *file = rc == 0 ? inode_find_file(inode) : nullptr;
 
-    if (file != NULL) {
+    if (file != nullptr) {
         rc = file_flush_keep_errors(file);
         if (rc == 0) {
             (void)file_stop_deferring_attr(file);
@@ -141,7 +141,7 @@ int fs_set_flags(const struct fs_caller *caller, uint64_t ino, uint32_t flags)
 {
     Gabion__SetAttr body = GABION__SET_ATTR__INIT;
     struct client *client = caller->client;
-    struct inode *inode = NULL;
+    struct inode *inode = nullptr;
     Gabion__Attr attr;
     int rc = (flags & ~FILE_FLAGS_ALL) == 0
                  ? fs_get_inode(client, ino, &inode, &attr)

@@ -5,7 +5,7 @@
 
 void fs_cache_invalidate_attr(const struct client *client, uint64_t ino)
 {
-    if (client->cache.invalidate_attr != NULL) {
+    if (client->cache.invalidate_attr != nullptr) {
         inode_size_note_crossing(client->inodes, ino);
         (void)client->cache.invalidate_attr(client->cache.context, ino);
     }
@@ -18,7 +18,7 @@ void fs_cache_invalidate_data(void *context,
 {
     const struct client *client = context;
 
-    if (client->cache.invalidate_data != NULL) {
+    if (client->cache.invalidate_data != nullptr) {
         client->cache.invalidate_data(client->cache.context, ino, offset,
                                       length);
     }
@@ -28,7 +28,7 @@ void fs_cache_raise_size(void *context, uint64_t ino, uint64_t size)
 {
     const struct client *client = context;
 
-    if (client->cache.raise_size != NULL) {
+    if (client->cache.raise_size != nullptr) {
         client->cache.raise_size(client->cache.context, ino, size);
     }
 }
@@ -49,16 +49,16 @@ bool fs_wait_is_cancelled(const void *context, bool is_over)
     const struct fs_caller *caller = context;
     const struct client *client = caller->client;
 
-    if (caller->bind_thread != NULL) {
-        caller->bind_thread(is_over ? NULL : caller->context);
+    if (caller->bind_thread != nullptr) {
+        caller->bind_thread(is_over ? nullptr : caller->context);
     }
-    return !is_over && client->is_interrupted != NULL &&
+    return !is_over && client->is_interrupted != nullptr &&
            client->is_interrupted();
 }
 
 struct fs_caller fs_identify(const struct fs_caller *caller)
 {
-    return caller->uid == FS_UNKNOWN_ID && caller->identify != NULL
+    return caller->uid == FS_UNKNOWN_ID && caller->identify != nullptr
                ? caller->identify(*caller)
                : *caller;
 }
@@ -71,6 +71,6 @@ bool fs_is_privileged(const struct fs_caller *caller)
 bool fs_is_in_group(const struct fs_caller *caller, gid_t gid)
 {
     return fs_identify(caller).gid == gid ||
-           (caller->is_in_group != NULL &&
+           (caller->is_in_group != nullptr &&
             caller->is_in_group(caller->context, gid));
 }

@@ -20,7 +20,7 @@ int fs_new_handle(struct client *client,
     struct fs_file *handle = calloc(1, sizeof *handle);
     int rc;
 
-    if (handle == NULL) {
+    if (handle == nullptr) {
         return -ENOMEM;
     }
     handle->client = client;
@@ -45,8 +45,8 @@ int fs_new_handle(struct client *client,
         file_add_writer(handle->file);
     }
     lock_scope_init(&handle->scope);
-    (void)pthread_mutex_init(&handle->record_lock, NULL);
-    (void)pthread_mutex_init(&handle->conflict_lock, NULL);
+    (void)pthread_mutex_init(&handle->record_lock, nullptr);
+    (void)pthread_mutex_init(&handle->conflict_lock, nullptr);
     (void)file_check_losses(handle->file, &handle->file_losses);
     *ret_handle = handle;
     return 0;
@@ -171,7 +171,7 @@ void fs_describe_handle(struct fs_file *handle,
 /* With the name, a lost lock also fences SQLite's log and journal. */
 void fs_record_handle(struct fs_file *handle, uint64_t opened_by)
 {
-    if (handle->client->config.ledger == NULL) {
+    if (handle->client->config.ledger == nullptr) {
         return;
     }
     struct file_origin origin = inode_name_origin(handle->inode);

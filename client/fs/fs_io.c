@@ -145,7 +145,7 @@ static int write_at(const struct fs_caller *caller,
         .inode = handle->inode,
         .bytes = { .first = io->offset, .end = io->offset + io->size },
         .pattern =
-            inode_info(handle->inode).has_xattrs ? NULL : &handle->pattern,
+            inode_info(handle->inode).has_xattrs ? nullptr : &handle->pattern,
     };
     int rc;
 
@@ -387,7 +387,7 @@ static int begin_copy(const struct copy_source *source,
     Gabion__Attr attr;
     int rc;
 
-    if (handle == NULL) {
+    if (handle == nullptr) {
         assert(source->offset < source->attr->size);
         return fs_charge_write(target, target_offset,
                                MIN(length, source->attr->size - source->offset),

@@ -48,11 +48,11 @@ bool fs_known_get(struct client *client,
     if (ino != client->root && (!info.is_referenced || info.mode == 0)) {
         return false;
     }
-    if (ret_known == NULL) {
+    if (ret_known == nullptr) {
         return true;
     }
     inode = inode_find(client->inodes, ino);
-    if (inode == NULL) {
+    if (inode == nullptr) {
         return false;
     }
     describe(client, inode, ret_known);
@@ -63,10 +63,10 @@ bool fs_known_get(struct client *client,
 bool fs_known_is_written(struct client *client, uint64_t ino)
 {
     struct file *file =
-        client->files != NULL ? file_find(client->files, ino) : NULL;
-    bool is_written = file != NULL && file_has_writers(file);
+        client->files != nullptr ? file_find(client->files, ino) : nullptr;
+    bool is_written = file != nullptr && file_has_writers(file);
 
-    if (file != NULL) {
+    if (file != nullptr) {
         file_put(file);
     }
     return is_written;
@@ -90,7 +90,7 @@ void fs_known_visit_below(struct client *client,
                           void *context)
 {
     struct fs_known known;
-    uint64_t *inos = NULL;
+    uint64_t *inos = nullptr;
     size_t n = 0;
     int rc = fs_known_list(client, &inos, &n);
 
@@ -159,7 +159,7 @@ bool fs_known_ref(struct client *client, uint64_t ino)
 {
     struct inode *inode = inode_find(client->inodes, ino);
 
-    if (inode == NULL) {
+    if (inode == nullptr) {
         return false;
     }
     inode_lookup_add(inode);
@@ -174,7 +174,7 @@ void fs_known_set_name(struct client *client,
 {
     struct inode *inode = inode_find(client->inodes, ino);
 
-    if (inode != NULL) {
+    if (inode != nullptr) {
         inode_name_set(inode, parent, name);
         inode_put(inode);
     }
@@ -196,7 +196,7 @@ bool fs_known_confirm_name(struct client *client,
     struct file_origin origin;
     bool has_name;
 
-    if (inode == NULL) {
+    if (inode == nullptr) {
         return false;
     }
     origin = inode_name_origin(inode);
@@ -219,7 +219,7 @@ void fs_known_expire(struct client *client, uint64_t ino, int64_t changed_ns)
     Gabion__Attr attr;
 
     inode_table_expect_recalls(client->inodes, changed_ns);
-    if (inode == NULL ||
+    if (inode == nullptr ||
         (inode_attr(inode, &attr) && attr.ctime_ns < changed_ns &&
          !inode_info(inode).is_owned)) {
         inode_recall(client->inodes, ino);
@@ -265,7 +265,7 @@ static int find_name(struct client *client,
                      uint64_t parent,
                      struct name_search *search)
 {
-    struct fs_dir *dir = NULL;
+    struct fs_dir *dir = nullptr;
     uint64_t offset = UINT64_MAX;
     int rc = fs_opendir(client, parent, &dir);
 

@@ -140,7 +140,7 @@ static void start_wait(const struct fs_caller *caller,
 {
     struct waiter *waiter = calloc(1, sizeof *waiter);
 
-    if (waiter == NULL) {
+    if (waiter == nullptr) {
         done(caller->context, -ENOLCK);
         return;
     }
@@ -188,9 +188,10 @@ int fs_lock_before_close(struct fs_file *handle,
                          bool passes_on)
 {
     const struct fs_lock all = { .type = F_UNLCK,
-                                 .owner = owner != NULL ? *owner : 0 };
+                                 .owner = owner != nullptr ? *owner : 0 };
     const Gabion__LockFile wire = encode(handle, &all);
-    int rc = guard_writes(handle, owner != NULL ? &wire : NULL, passes_on);
+    int rc =
+        guard_writes(handle, owner != nullptr ? &wire : nullptr, passes_on);
 
     lock_scope_set(&handle->scope, &wire, (struct file_writer){ 0 });
     return rc;
@@ -287,7 +288,7 @@ static int try_lock(struct fs_file *handle,
         rc = end_transaction(handle, lock);
     }
     if (rc == 0) {
-        rc = file_locks_set_leased(locks, lock, &handle->locks, NULL);
+        rc = file_locks_set_leased(locks, lock, &handle->locks, nullptr);
     }
     if (rc != -ERR_NEEDS_SHARD) {
         return rc;
@@ -316,7 +317,7 @@ void fs_setlk(const struct fs_caller *caller,
      * can thus overtake. */
     if (rc == -EBUSY && lock->is_flock && !may_wait && until_ms != 0) {
         while (atomic_load(closing_ms) != 0 && clock_mono_ms() < until_ms) {
-            (void)nanosleep(&(struct timespec){ .tv_nsec = 1000000 }, NULL);
+            (void)nanosleep(&(struct timespec){ .tv_nsec = 1000000 }, nullptr);
         }
         (void)atomic_compare_exchange_strong(closing_ms, &until_ms, 0);
         rc = try_lock(file, &wire, &view);
@@ -350,7 +351,7 @@ int fs_getlk(struct fs_file *file,
         expect_write(file, &wire);
     }
     if (rc == 0) {
-        rc = file_locks_find(file->client->locks, &wire, &found, NULL);
+        rc = file_locks_find(file->client->locks, &wire, &found, nullptr);
     }
     if (rc == 0 && fs_database_is_presence(file, &wire)) {
         rc = fs_database_check_holder(file, &found);

@@ -58,7 +58,7 @@ static int look_up_once(struct fs_lookup *lookup)
     struct name_query *query = &lookup->query;
     int rc;
 
-    assert(lookup->inode == NULL);
+    assert(lookup->inode == nullptr);
     query->stamp = query->began = inode_table_now(client->inodes);
     leases_note_use(client->leases, query->parent, false);
     rc = name_fetch(client->names, query);
@@ -68,7 +68,7 @@ static int look_up_once(struct fs_lookup *lookup)
     if (rc == 0) {
         rc = get_attr(lookup);
     }
-    if (lookup->inode != NULL &&
+    if (lookup->inode != nullptr &&
         (rc == -ENOENT || (rc == 0 && lookup->attr.nlink == 0))) {
         inode_recall(lookup->client->inodes, lookup->query.parent);
         if (session_has_trash(client->session)) {
@@ -210,7 +210,7 @@ static int look_up_dots(struct client *client,
                         const char *name,
                         struct fs_entry *ret_entry)
 {
-    struct inode *inode = NULL;
+    struct inode *inode = nullptr;
     Gabion__Attr attr;
     int rc = ino <= INT64_MAX ? 0 : -ESTALE;
 

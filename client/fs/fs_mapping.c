@@ -45,7 +45,7 @@ bool fs_cache_lower_size(const struct client *client,
     const bool has_shrunk = inode_size_has_shrunk(inode, shrunk.size);
     enum fs_lowering result;
 
-    if (client->cache.lower_size == NULL ||
+    if (client->cache.lower_size == nullptr ||
         (!has_shrunk && !inode_size_was_larger(inode, shrunk.size))) {
         return false;
     }
@@ -78,9 +78,9 @@ static void check_mapped(struct client *client,
         uint64_t ino = refresh->inos[i];
         struct inode *inode = process_maps_has(&maps, fs_st_ino(client, ino))
                                   ? inode_find(client->inodes, ino)
-                                  : NULL;
+                                  : nullptr;
 
-        if (inode != NULL) {
+        if (inode != nullptr) {
             fs_cache_check_pages(client, inode);
             refresh->inos[refresh->n++] = ino;
         }
@@ -96,7 +96,7 @@ static void refresh_next(const void *argument)
     while (refresh.n > 0) {
         struct inode *inode =
             inode_find(refresh.table, refresh.inos[--refresh.n]);
-        bool is_stale = inode != NULL && !inode_pages_check(inode, 0);
+        bool is_stale = inode != nullptr && !inode_pages_check(inode, 0);
 
         if (is_stale) {
             inode_pages_sync(inode, refresh_next, &refresh, sizeof refresh);
@@ -137,7 +137,7 @@ void fs_cache_write_mapped(struct client *client,
 {
     struct inode *inode = inode_find(client->inodes, ino);
 
-    if (inode != NULL && inode_pages_mark_mapped(inode)) {
+    if (inode != nullptr && inode_pages_mark_mapped(inode)) {
         inode_pages_sync(inode, done, argument, size);
     } else {
         done(argument);
@@ -150,9 +150,9 @@ void fs_cache_note_attr(struct client *client,
                         const struct stat *stat)
 {
     struct inode *inode =
-        S_ISREG(stat->st_mode) ? inode_find(client->inodes, ino) : NULL;
+        S_ISREG(stat->st_mode) ? inode_find(client->inodes, ino) : nullptr;
 
-    if (inode != NULL) {
+    if (inode != nullptr) {
         inode_stores_note_attr(inode, stat);
     }
     inode_put(inode);
@@ -162,7 +162,7 @@ void fs_cache_miss_truncation(struct client *client, uint64_t ino)
 {
     struct inode *inode = inode_find(client->inodes, ino);
 
-    if (inode != NULL) {
+    if (inode != nullptr) {
         inode_pages_mark_stale(inode, 0);
     }
     inode_put(inode);
@@ -177,7 +177,7 @@ bool fs_cache_may_be_mapped(struct client *client, uint64_t ino)
         return inode_pages_may_any_be_mapped(client->inodes);
     }
     inode = inode_find(client->inodes, ino);
-    may_be_mapped = inode != NULL && inode_pages_may_be_mapped(inode);
+    may_be_mapped = inode != nullptr && inode_pages_may_be_mapped(inode);
     inode_put(inode);
     return may_be_mapped;
 }
@@ -226,7 +226,7 @@ int fs_cache_list_stored(struct client *client,
                          uint64_t **ret_inos,
                          size_t *ret_n)
 {
-    *ret_inos = NULL;
+    *ret_inos = nullptr;
     *ret_n = 0;
     return inode_pages_may_any_be_mapped(client->inodes)
                ? inode_pages_list_mapped(client->inodes, ret_inos, ret_n)

@@ -33,7 +33,7 @@ void fs_note_name(struct client *client,
 {
     struct name_target target = { 0 };
 
-    if (attr != NULL) {
+    if (attr != nullptr) {
         target = (struct name_target){ attr->ino, attr->mode & S_IFMT };
     }
     name_cache_note(client->names, parent, name, target, change, is_last);
@@ -65,7 +65,7 @@ static int submit_name(struct client *client,
         return rc;
     }
     attr = session_result_attr(&submission.result, ino);
-    if (attr == NULL) { /* it is in another shard than its directory */
+    if (attr == nullptr) { /* it is in another shard than its directory */
         rc = fs_attr_fetch(client, inode, ret_attr);
     } else {
         *ret_attr = *attr;
@@ -108,7 +108,7 @@ static int get_new(struct client *client,
                    uint32_t mode,
                    struct inode **ret_inode)
 {
-    return S_ISREG(mode) ? inode_hold(client->inodes, ino, NULL, ret_inode)
+    return S_ISREG(mode) ? inode_hold(client->inodes, ino, nullptr, ret_inode)
                          : inode_get(client->inodes, ino, ret_inode);
 }
 
@@ -145,7 +145,7 @@ static int create_draft(struct client *client,
         return rc;
     }
     attr = session_result_attr(&submission.result, body->ino);
-    if (attr != NULL) {
+    if (attr != nullptr) {
         *ret_attr = *attr;
     } else { /* the reply was lost with the session */
         rc = fs_attr_fetch(client, inode, ret_attr);
@@ -217,7 +217,7 @@ static int create_inode(const struct fs_caller *caller,
     quota_charge_end(&charge);
     if (rc != 0) {
         put_new(*ret_inode, body->mode);
-        *ret_inode = NULL;
+        *ret_inode = nullptr;
     }
     return rc;
 }
@@ -337,9 +337,9 @@ int fs_readlink(struct client *client,
                 char ret_target[PATH_MAX + 1])
 {
     int rc = meta_client_read_link(client->meta, 0, ino, ret_target);
-    struct inode *inode = rc == 0 ? inode_find(client->inodes, ino) : NULL;
+    struct inode *inode = rc == 0 ? inode_find(client->inodes, ino) : nullptr;
 
-    if (inode != NULL) {
+    if (inode != nullptr) {
         (void)atime_writer_record(client->atimes, inode);
         inode_put(inode);
     }
@@ -551,11 +551,11 @@ static int remove_locally(struct client *client,
     }
     leases_prepare_inode(leases, name_cache_hint(client->names, parent, name),
                          parent, parent);
-    rc = leases_apply(leases, op, NULL);
+    rc = leases_apply(leases, op, nullptr);
     if (rc == -ERR_NEEDS_SHARD && is_directory &&
         leases_find(leases, parent, name, &ino) == 0 &&
         leases_acquire_early(leases, ino)) {
-        rc = leases_apply(leases, op, NULL);
+        rc = leases_apply(leases, op, nullptr);
     }
     return rc;
 }
@@ -564,11 +564,11 @@ static int remove_locally(struct client *client,
  * stored. `attr` may be NULL. */
 static void discard_failed(struct client *client, const Gabion__Attr *attr)
 {
-    struct file *file = attr != NULL && attr->nlink == 0
+    struct file *file = attr != nullptr && attr->nlink == 0
                             ? file_find(client->files, attr->ino)
-                            : NULL;
+                            : nullptr;
 
-    if (file == NULL) {
+    if (file == nullptr) {
         return;
     }
     if (file_has_failed(file) &&
@@ -622,7 +622,7 @@ static int remove_name(struct client *client,
     op.held_open = true; /* the front end may have a reference */
     rc = fs_submit(client, &submission);
     if (rc == 0) {
-        fs_note_name(client, parent, name, NULL, &removal->directory, true);
+        fs_note_name(client, parent, name, nullptr, &removal->directory, true);
         discard_failed(client,
                        session_result_attr(&submission.result, removal->ino));
         session_result_clear(&submission.result);

@@ -30,7 +30,7 @@ static struct errmsg list_addresses(const struct cluster_map *map,
         const struct cluster_node *node = cluster_map_node(map, ids[i]);
         size_t length = strlen(list.text);
 
-        if (node != NULL) {
+        if (node != nullptr) {
             (void)snprintf(list.text + length, sizeof list.text - length,
                            "%s%s", length > 0 ? ", " : "", node->address);
         }
@@ -50,7 +50,7 @@ static struct errmsg name_untrusted(const struct client *client,
         const struct cluster_node *node = cluster_map_node(map, ids[i]);
         struct rpc_peer *peer;
 
-        if (node != NULL &&
+        if (node != nullptr &&
             rpc_client_node(client->rpc, node->id, node->address, &peer) == 0 &&
             rpc_peer_is_untrusted(peer)) {
             errmsg_set(&clause,
@@ -194,7 +194,7 @@ static int get_snapshot_root(struct client *client, struct fs_attr *ret_attr)
     (void)pthread_mutex_lock(&known->lock);
     last = known->snapshot_attr;
     (void)pthread_mutex_unlock(&known->lock);
-    fs_cut_off_begin(last.stat.st_mode != 0 ? client : NULL, client->root);
+    fs_cut_off_begin(last.stat.st_mode != 0 ? client : nullptr, client->root);
     rc = fs_outage_ends_wait()
              ? -EINTR
              : fs_snapshot_getattr(client, client->snapshot_root, ret_attr);
@@ -249,9 +249,9 @@ static void record_root(struct client *client, const struct statvfs *space)
     saved.is_read_only = client->is_read_only;
     saved.squash = client->squash;
     saved.snapshot_root = client->snapshot_root;
-    saved.attr = attr.mode != 0 ? &attr : NULL;
+    saved.attr = attr.mode != 0 ? &attr : nullptr;
     LOCK_GUARD(&known->lock);
-    if (space != NULL) {
+    if (space != nullptr) {
         known->space = *space;
     }
     saved_space.block_size = (uint32_t)known->space.f_bsize;
@@ -259,8 +259,8 @@ static void record_root(struct client *client, const struct statvfs *space)
     saved_space.n_free_blocks = known->space.f_bfree;
     saved_space.n_inodes = known->space.f_files;
     saved_space.n_free_inodes = known->space.f_ffree;
-    saved.space = saved_space.block_size != 0 ? &saved_space : NULL;
-    if (space != NULL || attr.mode == 0 || client->snapshot_root != 0 ||
+    saved.space = saved_space.block_size != 0 ? &saved_space : nullptr;
+    if (space != nullptr || attr.mode == 0 || client->snapshot_root != 0 ||
         attr.ctime_ns != known->recorded_ctime_ns) {
         known->recorded_ctime_ns = attr.ctime_ns;
         ledger_put(client->config.ledger, LEDGER_KEY(LEDGER_ROOT, 0, 0),
@@ -270,8 +270,8 @@ static void record_root(struct client *client, const struct statvfs *space)
 
 void client_record_root(struct client *client)
 {
-    if (client->config.ledger != NULL) {
-        record_root(client, NULL);
+    if (client->config.ledger != nullptr) {
+        record_root(client, nullptr);
     }
 }
 
@@ -322,7 +322,7 @@ void fs_outage_stat_root(struct client *client,
     if (rc == -ENOENT) { /* the error depends on the caller */
         fs_cache_stat(client, thread, client->root, done, context);
     } else if (rc != 0) {
-        done(context, rc, NULL);
+        done(context, rc, nullptr);
     } else {
         reply_stat(&result);
     }
@@ -419,7 +419,7 @@ static Gabion__Attr find_last_attr(struct client *client, uint64_t ino)
     struct inode *inode = inode_find(client->inodes, ino);
     Gabion__Attr attr = GABION__ATTR__INIT;
 
-    if (inode != NULL) {
+    if (inode != nullptr) {
         attr = inode_last_attr(inode);
         inode_put(inode);
     }
@@ -467,14 +467,14 @@ void fs_outage_stat_last(struct client *client,
     int rc = inode_get(client->inodes, ino, &result.inode);
 
     if (rc != 0) {
-        done(context, rc, NULL);
+        done(context, rc, nullptr);
         return;
     }
     result.attr = fs_take_last_attr(result.inode);
     if (S_ISDIR(result.attr.mode)) {
         reply_stat(&result);
     } else { /* they have been dropped meanwhile */
-        done(context, -ETIMEDOUT, NULL);
+        done(context, -ETIMEDOUT, nullptr);
     }
     inode_put(result.inode);
 }

@@ -36,8 +36,8 @@ int fs_submit_policy(struct client *client,
     body.policy = policy;
     op.manages_retention = client->config.manages_retention;
     rc = fs_submit_change(client, inode, &op, &attr);
-    file = rc == 0 ? inode_find_file(inode) : NULL;
-    if (file != NULL) {
+    file = rc == 0 ? inode_find_file(inode) : nullptr;
+    if (file != nullptr) {
         file_set_policy(file, policy);
         file_put(file);
     }
@@ -94,7 +94,7 @@ int fs_set_policy_xattr(const struct fs_caller *caller,
     if (strcmp(name, FS_XATTR_POLICY) != 0 && !may_decrypt) {
         return -EOPNOTSUPP;
     }
-    if (size >= sizeof text || memchr(value, '\0', size) != NULL) {
+    if (size >= sizeof text || memchr(value, '\0', size) != nullptr) {
         return -EINVAL;
     }
     memcpy(text, value, size);

@@ -30,7 +30,7 @@ static int query(struct client *client,
     } else {
         inode_program_note_none(inode, stamp, !reply->has_programs);
     }
-    gabion__attr_reply__free_unpacked(reply, NULL);
+    gabion__attr_reply__free_unpacked(reply, nullptr);
     return rc;
 }
 

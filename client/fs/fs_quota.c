@@ -290,7 +290,7 @@ uint32_t fs_last_known_policy(struct client *client, uint64_t ino)
     uint32_t policy = 0;
     Gabion__Attr attr;
 
-    if (inode != NULL && inode_info(inode).mode != 0) {
+    if (inode != nullptr && inode_info(inode).mode != 0) {
         policy = inode_name_origin(inode).policy;
     } else if (fs_attr_pending(client, ino, &attr) == 0) {
         policy = attr.policy;

@@ -74,7 +74,7 @@ static const Gabion__Attr *result_attr(const Gabion__OpResult *result,
 {
     return index < result->n_attr && result->attr[index]->ino != 0
                ? result->attr[index]
-               : NULL;
+               : nullptr;
 }
 
 static void cache_result(struct client *client,
@@ -89,11 +89,11 @@ static void cache_result(struct client *client,
     const Gabion__Attr *other = result_attr(result, RESULT_VICTIM);
 
     /* Without a victim, both names may be of one inode, and both remain. */
-    if (moved == NULL || (flags != RENAME_NOREPLACE && other == NULL)) {
+    if (moved == nullptr || (flags != RENAME_NOREPLACE && other == nullptr)) {
         fs_invalidate_names(client, submission, 0);
         return;
     }
-    other = flags == RENAME_EXCHANGE ? other : NULL;
+    other = flags == RENAME_EXCHANGE ? other : nullptr;
     fs_note_name(client, rename->new_parent, rename->new_name, moved,
                  &effects[1].directory, !is_within);
     fs_note_name(client, rename->parent, rename->name, other,
@@ -165,10 +165,11 @@ static int sync_source(struct client *client,
                        uint64_t ino,
                        uint64_t *ret_version)
 {
-    struct inode *inode = NULL;
+    struct inode *inode = nullptr;
     struct file *file;
     /* An earlier rename may have deferred its commit. */
-    int rc = ret_version == NULL ? leases_flush_inode(client->leases, ino) : 0;
+    int rc =
+        ret_version == nullptr ? leases_flush_inode(client->leases, ino) : 0;
 
     if (rc == 0) {
         rc = inode_hold(client->inodes, ino, &file, &inode);
@@ -177,8 +178,8 @@ static int sync_source(struct client *client,
         Gabion__Attr attr;
 
         (void)fs_attr_cached(inode, &attr); /* passes on the data version */
-        rc = ret_version != NULL ? file_prepare_name(file, true, ret_version)
-                                 : file_fsync(file);
+        rc = ret_version != nullptr ? file_prepare_name(file, true, ret_version)
+                                    : file_fsync(file);
         file_compact(file, true);
         inode_close(inode);
     }
@@ -220,7 +221,7 @@ static int rename_and_replace(struct client *client, struct rename *rename)
         rc = 0;
     }
     if (rename->is_regular) {
-        rc = sync_source(client, rename->source, NULL);
+        rc = sync_source(client, rename->source, nullptr);
     }
     return rc != 0 ? rc : submit_rename(client, rename, 0);
 }
@@ -237,7 +238,7 @@ static int exchange(struct client *client, struct rename *rename)
     for (size_t i = 0; i < 2 && rc == 0; i++) {
         rc = find_source(client, both[i]);
         if (rc == 0 && both[i]->is_regular) {
-            rc = sync_source(client, both[i]->source, NULL);
+            rc = sync_source(client, both[i]->source, nullptr);
         }
     }
     rename->target = back.source;
@@ -268,7 +269,7 @@ static int prepare_replace(struct client *client,
     if (rc == 0 && rename->is_regular) {
         rc = sync_source(client, body->ino,
                          is_in_one_shard(client, rename) ? &body->data_version
-                                                         : NULL);
+                                                         : nullptr);
     }
     return rc;
 }
@@ -303,7 +304,7 @@ static int rename_locally(struct client *client,
         rc = prepare_replace(client, rename, &body);
     }
     op.entered_policy = rename->entered_policy;
-    return rc != 0 ? rc : leases_apply(leases, op, NULL);
+    return rc != 0 ? rc : leases_apply(leases, op, nullptr);
 }
 
 static int rename_at_shard(struct client *client,

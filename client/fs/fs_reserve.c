@@ -72,7 +72,7 @@ int fs_reserve_claim(struct client *client,
                      uint32_t policy,
                      uint64_t size)
 {
-    return CALL_RESERVE(meta_to_inode(client->meta, ino), NULL,
+    return CALL_RESERVE(meta_to_inode(client->meta, ino), nullptr,
                         .session = session_number(client->session), .ino = ino,
                         .size = size, .policy = policy);
 }

@@ -30,13 +30,13 @@ static int fetch_ranges(struct fs_file *handle)
         return fs_stale_if_missing(rc);
     }
     rc = -EPROTO;
-    if (reply->attr != NULL) {
+    if (reply->attr != nullptr) {
         const struct file_attr attr = fs_data_attr(reply->attr);
 
         rc = file_set_ranges(handle->file, &attr, reply->preallocated,
                              reply->n_preallocated);
     }
-    gabion__get_layout_reply__free_unpacked(reply, NULL);
+    gabion__get_layout_reply__free_unpacked(reply, nullptr);
     return rc;
 }
 

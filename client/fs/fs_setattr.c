@@ -39,7 +39,7 @@ static int truncate_file(const struct fs_caller *caller,
 {
     struct file *file;
     int rc =
-        set->file == NULL ? fs_check_not_running(caller->client, inode) : 0;
+        set->file == nullptr ? fs_check_not_running(caller->client, inode) : 0;
 
     assert((set->valid & FS_SET_SIZE) != 0);
     if (rc == 0) {
@@ -50,7 +50,7 @@ static int truncate_file(const struct fs_caller *caller,
     }
     if (rc == 0) {
         rc = fs_truncate_data(caller->client, inode, file, set->size);
-        if (rc == 0 && set->file == NULL && inode_info(inode).is_owned) {
+        if (rc == 0 && set->file == nullptr && inode_info(inode).is_owned) {
             inode_name_set_origin(inode, file);
             rc = file_close(file); /* no close(2) follows */
         }
@@ -116,10 +116,10 @@ static bool buffer_change(struct inode *inode,
                            (body->mode & (S_ISUID | S_ISGID)) != 0;
     bool sets_zero = (body->valid & FS_SET_MTIME) != 0 && body->mtime_ns == 0;
     struct file *file =
-        sets_privileges || sets_zero ? NULL : inode_find_file(inode);
+        sets_privileges || sets_zero ? nullptr : inode_find_file(inode);
     bool is_buffered = false;
 
-    if (file != NULL) {
+    if (file != nullptr) {
         bool is_owned = inode_begin_owned(inode);
 
         is_buffered = file_defer_attr(file, &set, is_owned);
@@ -138,7 +138,7 @@ int fs_unbuffer_attr(struct client *client, struct inode *inode)
     struct file_set set;
     int rc = 0;
 
-    if (file == NULL) {
+    if (file == nullptr) {
         return 0;
     }
     file_deferred_attr(file, &set);
@@ -165,10 +165,10 @@ static int order_mtime(struct inode *inode,
                        int64_t now_ns)
 {
     struct file *file =
-        (body->valid & FS_SET_MTIME) != 0 ? inode_find_file(inode) : NULL;
+        (body->valid & FS_SET_MTIME) != 0 ? inode_find_file(inode) : nullptr;
     int rc = 0;
 
-    if (file == NULL) {
+    if (file == nullptr) {
         return 0;
     }
     if (body->mtime_ns != 0 && file_defer_mtime(file, body->mtime_ns, now_ns)) {
@@ -212,11 +212,11 @@ static int submit_change(struct client *client,
                          Gabion__Attr *ret_attr)
 {
     bool sets_mtime = (op->set_attr->valid & FS_SET_MTIME) != 0;
-    struct file *file = sets_mtime ? inode_find_file(inode) : NULL;
+    struct file *file = sets_mtime ? inode_find_file(inode) : nullptr;
     int rc;
 
     /* Before the op, so that a concurrent flush does not change the mtime. */
-    if (file != NULL) {
+    if (file != nullptr) {
         file_mtime_was_set(file);
     }
     call_step_set(STEP_SET_ATTR);
@@ -313,7 +313,7 @@ int fs_setattr(const struct fs_caller *caller,
     Gabion__Attr attr;
     struct inode *inode;
     struct quota_charge charge = { 0 };
-    struct file *file = NULL;
+    struct file *file = nullptr;
     int rc = inode_get(client->inodes, ino, &inode);
 
     if (rc != 0) {

@@ -28,7 +28,7 @@ static void describe_unsaved(size_t n_names,
 int fs_sync(struct client *client)
 {
     uint64_t unused;
-    int names_rc = leases_sync(client->leases, NULL);
+    int names_rc = leases_sync(client->leases, nullptr);
     int rc = file_store_sync(client->files, &unused);
 
     return rc != 0 ? rc : names_rc;
@@ -38,7 +38,8 @@ int fs_write_back(struct client *client)
 {
     int rc = file_store_commit(client->files, UINT32_MAX);
 
-    return file_error_is_transient(rc) ? rc : leases_sync(client->leases, NULL);
+    return file_error_is_transient(rc) ? rc
+                                       : leases_sync(client->leases, nullptr);
 }
 
 uint64_t fs_n_losses(struct client *client)

@@ -109,8 +109,8 @@ static int change_locally(const struct fs_caller *caller,
         return -ERR_NEEDS_SHARD;
     }
     rc = fs_xattr_prefetch(client, inode);
-    if (rc == 0 && !inode_list_xattrs(inode, NULL, NULL)) {
-        rc = inode_fetch_xattr(inode, client->meta, NULL, NULL);
+    if (rc == 0 && !inode_list_xattrs(inode, nullptr, nullptr)) {
+        rc = inode_fetch_xattr(inode, client->meta, nullptr, nullptr);
     }
     if (rc == 0 && is_set && is_access_acl(name)) {
         if (is_chmod(inode, op->set_xattr)) {
@@ -118,7 +118,7 @@ static int change_locally(const struct fs_caller *caller,
         }
         rc = fs_unbuffer_attr(client, inode);
     }
-    return rc != 0 ? rc : leases_apply(client->leases, *op, NULL);
+    return rc != 0 ? rc : leases_apply(client->leases, *op, nullptr);
 }
 
 /* Apply `op`, which sets or removes the attribute `name`. */
@@ -205,7 +205,7 @@ static int begin_change(const struct fs_caller *caller,
 
     announcer_before_change(&client->announcer, ino);
     rc = rc != 0 ? rc : fs_confined_check(client, ino);
-    return rc != 0 ? rc : fs_change_begin(client, ino, NULL, ret_file);
+    return rc != 0 ? rc : fs_change_begin(client, ino, nullptr, ret_file);
 }
 
 int fs_setxattr(const struct fs_caller *caller,
@@ -329,7 +329,7 @@ int fs_listxattr(const struct fs_caller *caller,
                  size_t *ret_length)
 {
     struct xattr_output output = { caller, list, size, 0 };
-    Gabion__GetXattrReply *reply = NULL;
+    Gabion__GetXattrReply *reply = nullptr;
     struct inode *inode;
     Gabion__Attr attr;
     int rc = fs_get_inode(caller->client, ino, &inode, &attr);
@@ -340,13 +340,14 @@ int fs_listxattr(const struct fs_caller *caller,
     if (rc == 0 && attr.has_xattrs) {
         rc = fs_xattr_prefetch(caller->client, inode);
         if (rc == 0 && !inode_list_xattrs(inode, add_name, &output)) {
-            rc = inode_fetch_xattr(inode, caller->client->meta, NULL, &reply);
+            rc =
+                inode_fetch_xattr(inode, caller->client->meta, nullptr, &reply);
         }
     }
-    if (reply != NULL) {
+    if (reply != nullptr) {
         fs_xattr_add_names(&output, reply->name, reply->n_name);
     }
-    gabion__get_xattr_reply__free_unpacked(reply, NULL);
+    gabion__get_xattr_reply__free_unpacked(reply, nullptr);
     inode_put(inode);
     return rc != 0 ? rc : output_finish(&output, ret_length);
 }

@@ -34,7 +34,8 @@ static void add_siblings(struct client *client, struct batch *batch)
     for (size_t i = 0; i < n && batch->n < XATTRS_ALSO_MAX; i++) {
         struct inode *inode = inode_find(client->inodes, siblings[i]);
 
-        if (siblings[i] != ino && inode != NULL && inode_lacks_xattrs(inode) &&
+        if (siblings[i] != ino && inode != nullptr &&
+            inode_lacks_xattrs(inode) &&
             !session_has_deferred(client->session, siblings[i])) {
             batch->inos[batch->n] = siblings[i];
             batch->inodes[batch->n++] = inode;
@@ -56,7 +57,7 @@ static int fetch(struct client *client, struct batch *batch)
         return rc;
     }
     /* In case its values are too large for `also`. */
-    inode_cache_xattrs(batch->inodes[0], batch->stamp, reply->name, NULL,
+    inode_cache_xattrs(batch->inodes[0], batch->stamp, reply->name, nullptr,
                        reply->n_name);
     for (size_t i = 0; i < batch->n && next < reply->n_also; i++) {
         if (reply->also[next]->ino == batch->inos[i]) {
@@ -66,7 +67,7 @@ static int fetch(struct client *client, struct batch *batch)
                                all->value, all->n_name);
         }
     }
-    gabion__get_xattr_reply__free_unpacked(reply, NULL);
+    gabion__get_xattr_reply__free_unpacked(reply, nullptr);
     return 0;
 }
 
@@ -127,7 +128,7 @@ int fs_xattr_get(struct client *client,
         rc = inode_fetch_xattr(inode, client->meta, name, &reply);
         if (rc == 0) {
             fs_xattr_add(output, reply->value.data, reply->value.len);
-            gabion__get_xattr_reply__free_unpacked(reply, NULL);
+            gabion__get_xattr_reply__free_unpacked(reply, nullptr);
         }
     }
     /* A local chmod(2) does not update the cached or stored ACL. */

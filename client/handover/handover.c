@@ -119,7 +119,7 @@ int fs_prepare_save(struct client *client)
 
     atime_writer_wake(client->atimes);
     rc = file_store_try_sync(client->files);
-    return rc != 0 ? rc : leases_sync(client->leases, NULL);
+    return rc != 0 ? rc : leases_sync(client->leases, nullptr);
 }
 
 static int save_file(struct fs_file *file,
@@ -179,7 +179,7 @@ int fs_save(struct client *client,
 {
     int rc = file_store_try_sync(client->files); /* it limits the pause */
 
-    assert(saved->session == NULL && saved->n_handle == 0);
+    assert(saved->session == nullptr && saved->n_handle == 0);
     rc = rc != 0 ? rc : fs_sync(client);
     if (rc == 0) {
         announcer_flush(&client->announcer);
@@ -248,7 +248,7 @@ static int load_file(struct client *client,
                      const Gabion__SavedHandle *saved,
                      void **ret_file)
 {
-    struct fs_file *file = NULL;
+    struct fs_file *file = nullptr;
     struct inode *inode;
     int rc = inode_get(client->inodes, saved->ino, &inode);
 
@@ -287,8 +287,8 @@ static int load_file(struct client *client,
 /* If the id has been lost, calls on the handle fail. */
 static int load_in_snapshot(struct client *client, struct fs_handle *handle)
 {
-    struct fs_snapshot_dir *dir = NULL;
-    struct file *file = NULL;
+    struct fs_snapshot_dir *dir = nullptr;
+    struct file *file = nullptr;
     bool unused;
     int rc;
 
@@ -323,7 +323,7 @@ static int load_session(struct client *client,
 {
     int rc;
 
-    if (saved->n_lease > 0 && client->leases == NULL) {
+    if (saved->n_lease > 0 && client->leases == nullptr) {
         errmsg_set(
             msg,
             "the mount holds leases, but is now configured with leases=no");
@@ -409,8 +409,8 @@ int fs_load(struct client *client,
     int rc;
 
     /* The kernel's caches are still those of the old process. */
-    assert(client->cache.invalidate_attr == NULL);
-    rc = saved->session != NULL ? load_session(client, saved, msg) : 0;
+    assert(client->cache.invalidate_attr == nullptr);
+    rc = saved->session != nullptr ? load_session(client, saved, msg) : 0;
     if (rc != 0) {
         return rc;
     }
@@ -425,7 +425,7 @@ int fs_load(struct client *client,
     for (size_t i = 0; i < saved->n_lost_ino; i++) {
         unsaved_inherit_loss(&client->unsaved, saved->lost_ino[i]);
     }
-    rc = saved->snapshots != NULL
+    rc = saved->snapshots != nullptr
              ? snapshot_node_load_all(client, saved->snapshots)
              : snapshot_node_recover_all(client, saved);
     for (size_t i = 0; rc == 0 && i < saved->n_inode; i++) {
@@ -454,7 +454,7 @@ static void resume_cache(struct client *client, const Gabion__SavedMount *saved)
     for (size_t i = 0; i < saved->n_inode; i++) {
         const Gabion__SavedInode *inode = saved->inode[i];
         int rc = inode->was_owned && inode->attr_ms > 0 &&
-                         client->cache.invalidate_attr != NULL
+                         client->cache.invalidate_attr != nullptr
                      ? client->cache.invalidate_attr(client->cache.context,
                                                      inode->ino)
                      : 0;
@@ -467,7 +467,7 @@ static void resume_cache(struct client *client, const Gabion__SavedMount *saved)
     for (size_t i = 0; i < saved->n_handle; i++) {
         struct inode *inode = inode_find(client->inodes, saved->handle[i]->ino);
 
-        if (inode != NULL && !saved->handle[i]->is_directory) {
+        if (inode != nullptr && !saved->handle[i]->is_directory) {
             inode_pages_watch(inode);
             atime_writer_follow(client->atimes, inode,
                                 (struct file_access){ .counts = false });
@@ -479,7 +479,8 @@ static void resume_cache(struct client *client, const Gabion__SavedMount *saved)
 static int resume_session(struct client *client,
                           const Gabion__SavedMount *saved)
 {
-    assert(saved->n_lease == 0 || client->leases != NULL); /* load_session() */
+    assert(saved->n_lease == 0 ||
+           client->leases != nullptr); /* load_session() */
     leases_load_files(client->leases, saved);
     for (size_t i = 0; i < saved->n_lease; i++) {
         leases_load(client->leases, saved->lease[i]);
@@ -497,7 +498,7 @@ int fs_resume(struct client *client, const Gabion__SavedMount *saved)
     resume_cache(client, saved);
     lost_creates_note_gap(client->lost_creates);
     client->refresh_until_ms = clock_mono_ms() + PAGES_REFRESH_MS;
-    rc = saved->session != NULL ? resume_session(client, saved) : 0;
+    rc = saved->session != nullptr ? resume_session(client, saved) : 0;
     client->drained_version = 0; /* it has not covered the mapped pages */
     worker_wake(&client->drainer);
     rc = rc != 0 ? rc : file_store_start(client->files);

@@ -11,7 +11,7 @@
 char *fs_journal_folder(struct arena *arena)
 {
     char *path = state_dir_lasting_path("journal");
-    char *copy = path != NULL ? arena_strdup(arena, path) : NULL;
+    char *copy = path != nullptr ? arena_strdup(arena, path) : nullptr;
 
     free(path);
     return copy;
@@ -22,7 +22,7 @@ static void print_role(const struct client *client,
                        char ret_text[ROLE_TEXT_SIZE])
 {
     ret_text[0] = '\0';
-    if (client->identity != NULL) {
+    if (client->identity != nullptr) {
         role_print(identity_role(client->identity), ret_text);
     }
 }
@@ -78,7 +78,7 @@ int fs_journal_replay(struct client *client, struct errmsg *msg)
         return rc;
     }
     saved = ledger_read(ledger, &arena);
-    if (ledger_damage(ledger) != NULL) {
+    if (ledger_damage(ledger) != nullptr) {
         errmsg_set(msg, "%s", ledger_damage(ledger));
         rc = -EPROTO;
     } else {

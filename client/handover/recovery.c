@@ -76,7 +76,7 @@ static Gabion__SavedHandle *find_handle(const Gabion__SavedMount *saved,
         SEARCH(saved->handle, saved->n_handle, by_number,
                &(Gabion__SavedHandle){ .number = number });
 
-    return found != NULL ? *found : NULL;
+    return found != nullptr ? *found : nullptr;
 }
 
 static void add_lock(struct arena *arena,
@@ -87,16 +87,16 @@ static void add_lock(struct arena *arena,
         lock->is_for_append ? &handle->append_lock : &handle->locks;
 
     assert(lock->handle == handle->number);
-    if (*locks == NULL) {
+    if (*locks == nullptr) {
         *locks = SAVED_NEW(arena, saved_locks);
     }
     if (lock->is_for_append) {
         handle->append_owner =
-            lock->leased != NULL ? lock->leased->owner : lock->held->owner;
+            lock->leased != nullptr ? lock->leased->owner : lock->held->owner;
     }
-    if (lock->leased != NULL) {
+    if (lock->leased != nullptr) {
         *SAVED_ADD(arena, *locks, leased, lock_file) = *lock->leased;
-    } else if (lock->held != NULL) {
+    } else if (lock->held != nullptr) {
         *SAVED_ADD(arena, *locks, held, saved_lock_owner) = *lock->held;
     } else {
         *SAVED_ADD(arena, *locks, lost, saved_lock_owner) = *lock->lost;
@@ -114,9 +114,9 @@ static void assign_locks(struct arena *arena,
     for (size_t i = 0; i < file->n_lock; i++) {
         Gabion__SavedHandle *handle = find_handle(saved, file->lock[i]->handle);
 
-        if (handle != NULL) {
+        if (handle != nullptr) {
             add_lock(arena, file->lock[i], handle);
-        } else if (file->lock[i]->held != NULL) {
+        } else if (file->lock[i]->held != nullptr) {
             file->lock[n++] = file->lock[i];
         }
     }
@@ -127,7 +127,7 @@ static void assign_locks(struct arena *arena,
 
 static bool is_lost(const Gabion__SavedMount *saved, uint64_t ino)
 {
-    return SEARCH(saved->lost_ino, saved->n_lost_ino, by_u64, ino) != NULL;
+    return SEARCH(saved->lost_ino, saved->n_lost_ino, by_u64, ino) != nullptr;
 }
 
 DEFINE_ORDER(by_ino, Gabion__SavedInode *, inode, (*inode)->ino);
@@ -139,9 +139,9 @@ DEFINE_ORDER(by_leased_ino, Gabion__SavedLease *, lease, (*lease)->ino);
 static bool may_keep_attr(const Gabion__SavedMount *saved,
                           const Gabion__SavedHandle *handle)
 {
-    return saved->session != NULL && !handle->is_directory &&
+    return saved->session != nullptr && !handle->is_directory &&
            SEARCH(saved->lease, saved->n_lease, by_leased_ino,
-                  &(Gabion__SavedLease){ .ino = handle->ino }) == NULL;
+                  &(Gabion__SavedLease){ .ino = handle->ino }) == nullptr;
 }
 
 /* The inode may be among the first `n_listed`, which are sorted. The later
@@ -163,7 +163,7 @@ static void add_open_inode(struct arena *arena,
     inode->content->has_stale_pages = true;
     inode->was_owned = !may_keep_attr(saved, handle);
     listed = SEARCH(saved->inode, n_listed, by_ino, inode);
-    if (listed != NULL) {
+    if (listed != nullptr) {
         (*listed)->was_owned = inode->was_owned;
     }
 }
@@ -176,7 +176,7 @@ static void count_aliases(Gabion__SavedMount *saved)
             SEARCH(saved->inode, saved->n_inode, by_ino,
                    &(Gabion__SavedInode){ .ino = saved->alias[i]->ino });
 
-        if (inode != NULL) {
+        if (inode != nullptr) {
             (*inode)->lookups++;
         }
     }
@@ -199,7 +199,7 @@ void fs_recover(struct arena *arena, Gabion__SavedMount *saved)
 
         assert(i == 0 || saved->handle[i - 1]->number <= handle->number);
         handle->has_loss = is_lost(saved, handle->ino);
-        handle->was_synced = handle->locks != NULL;
+        handle->was_synced = handle->locks != nullptr;
         if (!fs_is_snapshot(handle->ino)) {
             add_open_inode(arena, handle, n_listed, saved);
         }
@@ -214,13 +214,14 @@ void fs_recover(struct arena *arena, Gabion__SavedMount *saved)
         saved->inode[i]->name_used_ms = saved->inode[i]->name[0] != '\0';
     }
     /* The losses that no fsync has reported are in `lost_ino`. */
-    saved->error_seq = saved->session != NULL ? saved->session->n_lost : 0;
+    saved->error_seq = saved->session != nullptr ? saved->session->n_lost : 0;
     for (size_t i = 0; i < saved->n_handle; i++) {
         saved->handle[i]->error_seq = saved->error_seq;
     }
     saved->is_after_crash = true;
     saved->has_unknown_inodes = true;
-    saved->has_unreported_loss = saved->n_lost_ino > 0 || saved->damage != NULL;
+    saved->has_unreported_loss =
+        saved->n_lost_ino > 0 || saved->damage != nullptr;
 }
 
 /* ------------------------------------------------------------------- damage */
@@ -254,7 +255,7 @@ static void list_losses(struct arena *arena, Gabion__SavedMount *saved)
 /* An intact change may depend on one that is missing, so all are dropped. */
 void fs_drop_changes(struct arena *arena, Gabion__SavedMount *saved)
 {
-    assert(saved->damage != NULL && !saved->is_after_crash); /* H6 */
+    assert(saved->damage != nullptr && !saved->is_after_crash); /* H6 */
     list_losses(arena, saved);
     for (size_t i = 0; i < saved->n_file_locks; i++) {
         assign_locks(arena, saved, saved->file_locks[i]);
@@ -262,13 +263,14 @@ void fs_drop_changes(struct arena *arena, Gabion__SavedMount *saved)
     for (size_t i = 0; i < saved->n_handle; i++) {
         Gabion__SavedHandle *handle = saved->handle[i];
 
-        handle->is_broken = handle->locks != NULL ||
+        handle->is_broken = handle->locks != nullptr ||
                             is_lost(saved, handle->ino) ||
                             (handle->flags & O_ACCMODE) != O_RDONLY;
-        handle->locks = handle->append_lock = NULL;
+        handle->locks = handle->append_lock = nullptr;
     }
-    saved->dead_session = saved->session != NULL ? saved->session->number : 0;
-    saved->session = NULL;
+    saved->dead_session =
+        saved->session != nullptr ? saved->session->number : 0;
+    saved->session = nullptr;
     saved->n_op = saved->n_outcome = saved->n_lease = 0;
     saved->n_file = saved->n_piece = 0;
     saved->n_file_locks = saved->n_place = 0;

@@ -73,7 +73,7 @@ static bool is_data_done(const struct done *done,
         const uint64_t *found = SEARCH(marks->ino, marks->n_ino, by_u64, ino);
 
         is_done =
-            found != NULL && marks->last_change[found - marks->ino] >= last;
+            found != nullptr && marks->last_change[found - marks->ino] >= last;
     }
     return is_done;
 }
@@ -93,13 +93,13 @@ static bool trim_file(const struct done *done, Gabion__SavedFile *file)
 {
     const Gabion__SavedPending *flushing = file->flushing;
 
-    if (flushing != NULL &&
+    if (flushing != nullptr &&
         !is_data_done(done, file->ino, flushing->first_change,
                       flushing->last_change)) {
         return true;
     }
-    if (flushing != NULL) {
-        file->flushing = NULL;
+    if (flushing != nullptr) {
+        file->flushing = nullptr;
         file->first_piece = file->active_piece;
         file->since = file->active_since;
     }
@@ -192,11 +192,11 @@ int fs_replay(struct client *client,
     if (saved->n_op == 0 && saved->n_file == 0) {
         return 0;
     }
-    if (saved->session == NULL) {
+    if (saved->session == nullptr) {
         errmsg_set(msg, "the journal does not name its session");
         return -EBADMSG;
     }
-    if (client->leases == NULL) {
+    if (client->leases == nullptr) {
         errmsg_set(msg, "a client without leases cannot replay a journal");
         return -EINVAL;
     }

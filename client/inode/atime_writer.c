@@ -349,7 +349,7 @@ static bool has_atime(const struct atime_writer *times, struct inode *inode)
 {
     struct inode_info info;
 
-    if (times == NULL) {
+    if (times == nullptr) {
         return false;
     }
     info = inode_info(inode);
@@ -490,7 +490,7 @@ static int64_t follow_open_files(struct atime_writer *times)
     for (size_t i = 0; i < n; i++) {
         struct inode *inode = inode_find(times->config.inodes, inos[i]);
 
-        if (inode != NULL) {
+        if (inode != nullptr) {
             const Gabion__Attr attr = inode_last_attr(inode);
 
             follow_open_file(times, inode, &attr);
@@ -520,7 +520,7 @@ void atime_writer_follow(struct atime_writer *times,
                          struct inode *inode,
                          struct file_access access)
 {
-    if (times == NULL) {
+    if (times == nullptr) {
         return;
     }
     if (!times->is_started) { /* the file may get tiers while it is open */
@@ -547,7 +547,7 @@ void atime_writer_record_use(struct atime_writer *times,
                              const Gabion__Attr *attr,
                              struct file_access access)
 {
-    if (times != NULL && policy_has_tiers(attr->policy)) {
+    if (times != nullptr && policy_has_tiers(attr->policy)) {
         (void)record(times, inode, attr->policy, times->config.is_strict);
         follow(times, inode, attr, access);
     }
@@ -561,12 +561,12 @@ int atime_writer_new(const struct atime_writer_config *config,
     struct atime_writer *times = calloc(1, sizeof *times);
     int rc;
 
-    if (times == NULL) {
+    if (times == nullptr) {
         return -ENOMEM;
     }
     times->config = *config;
     times->saved_ms = clock_mono_ms();
-    (void)pthread_mutex_init(&times->lock, NULL);
+    (void)pthread_mutex_init(&times->lock, nullptr);
     rc = config->tiers_only ? 0 : start_locked(times);
     if (rc != 0) {
         atime_writer_free(times);
@@ -578,14 +578,14 @@ int atime_writer_new(const struct atime_writer_config *config,
 
 void atime_writer_record_all(struct atime_writer *times)
 {
-    if (times != NULL) {
+    if (times != nullptr) {
         __atomic_store_n(&times->config.tiers_only, false, __ATOMIC_RELAXED);
     }
 }
 
 void atime_writer_wake(struct atime_writer *times)
 {
-    if (times != NULL) {
+    if (times != nullptr) {
         LOCK_GUARD(&times->lock);
         times->is_urgent = true;
         if (times->is_started) {
@@ -596,7 +596,7 @@ void atime_writer_wake(struct atime_writer *times)
 
 void atime_writer_free(struct atime_writer *times)
 {
-    if (times == NULL) {
+    if (times == nullptr) {
         return;
     }
     worker_stop(&times->worker);

@@ -22,7 +22,7 @@ static struct file_meta_rpc *of(struct file_meta *meta)
 
 struct file_attr fs_data_attr(const Gabion__Attr *attr)
 {
-    if (attr == NULL) {
+    if (attr == nullptr) {
         return (struct file_attr){ .is_nameless = true };
     }
     return (struct file_attr){ .size = attr->size,
@@ -84,12 +84,12 @@ static int add_extent(struct key_ring *keys,
         const struct object_info object =
             object_info_decode(reply->object[from->object - 1]);
 
-        *shared = *shared != NULL ? *shared : source_new_object(&object);
+        *shared = *shared != nullptr ? *shared : source_new_object(&object);
         to.source = source_ref(*shared);
         to.source_offset = from->object_offset;
     }
     if (rc == 0) {
-        rc = to.source != NULL ? extent_map_put(map, &to) : -ENOMEM;
+        rc = to.source != nullptr ? extent_map_put(map, &to) : -ENOMEM;
     }
     source_unref(to.source);
     return rc;
@@ -128,7 +128,7 @@ int file_meta_take_layout(const struct file_meta_rpc *meta,
         calloc(reply->n_object + 1, sizeof(struct source *));
     struct layout page = { .attr = fs_data_attr(reply->attr),
                            .n_extents = reply->n_extent };
-    int rc = sources != NULL ? 0 : -ENOMEM;
+    int rc = sources != nullptr ? 0 : -ENOMEM;
 
     for (size_t i = 0; rc == 0 && i < reply->n_extent; i++) {
         rc = add_extent(meta->keys, ino_realm(ino), reply, reply->extent[i],
@@ -141,11 +141,11 @@ int file_meta_take_layout(const struct file_meta_rpc *meta,
     } else {
         extent_map_clear(&page.extents);
     }
-    for (size_t i = 0; sources != NULL && i < reply->n_object; i++) {
+    for (size_t i = 0; sources != nullptr && i < reply->n_object; i++) {
         source_unref(sources[i]);
     }
     free(sources);
-    gabion__get_layout_reply__free_unpacked(reply, NULL);
+    gabion__get_layout_reply__free_unpacked(reply, nullptr);
     return rc;
 }
 
@@ -189,7 +189,7 @@ static int submit_change(struct file_meta_rpc *meta,
                          uint64_t *ret_length,
                          struct file_attr *ret_attr)
 {
-    struct inode_change change = { .inode = NULL };
+    struct inode_change change = { .inode = nullptr };
     struct session_result result;
     const Gabion__Attr *attr;
     int rc;
@@ -204,7 +204,7 @@ static int submit_change(struct file_meta_rpc *meta,
     inode_change_end(&change, attr);
     if (rc == 0) {
         *ret_attr = fs_data_attr(attr);
-        if (ret_length != NULL) {
+        if (ret_length != nullptr) {
             *ret_length = result.op->length;
         }
     }
@@ -225,7 +225,7 @@ static int set_size(struct file_meta *base,
     body.valid = SET_ATTR_SIZE | SET_ATTR_MTIME;
     body.size = size;
     body.mtime_ns = mtime_ns;
-    return submit_change(of(base), ino, &op, NULL, ret_attr);
+    return submit_change(of(base), ino, &op, nullptr, ret_attr);
 }
 
 static int allocate(struct file_meta *base,
@@ -243,7 +243,7 @@ static int allocate(struct file_meta *base,
     body.length = length;
     body.how = how;
     body.reserves = true;
-    return submit_change(of(base), ino, &op, NULL, ret_attr);
+    return submit_change(of(base), ino, &op, nullptr, ret_attr);
 }
 
 /* The op carries the extents, and the shards check that their objects are still
@@ -271,8 +271,8 @@ static int clone_range(struct file_meta *base,
     struct file_meta_rpc *meta = of(base);
     Gabion__Clone body = GABION__CLONE__INIT;
     Gabion__Op op = session_op(&body.base);
-    Gabion__GetLayoutReply *page = NULL;
-    struct borrow *borrow = NULL;
+    Gabion__GetLayoutReply *page = nullptr;
+    struct borrow *borrow = nullptr;
     int rc = 0;
 
     body.source = range->source;
@@ -289,7 +289,7 @@ static int clone_range(struct file_meta *base,
         rc = submit_change(meta, range->ino, &op, ret_length, ret_attr);
     }
     borrow_free(borrow);
-    gabion__get_layout_reply__free_unpacked(page, NULL);
+    gabion__get_layout_reply__free_unpacked(page, nullptr);
     return rc == -ERR_MUST_COPY ? -EOPNOTSUPP : rc;
 }
 
@@ -297,7 +297,7 @@ static void discarded(struct file_meta *base, uint64_t ino)
 {
     struct inode *inode = inode_find(of(base)->inodes, ino);
 
-    if (inode != NULL) {
+    if (inode != nullptr) {
         inode_pages_mark_stale(inode, 0);
         inode_put(inode);
     }

@@ -30,12 +30,12 @@ static size_t aligned(size_t size)
 
 static size_t count_holes(const struct file_write *write)
 {
-    return write->holes != NULL ? write->holes->count : 0;
+    return write->holes != nullptr ? write->holes->count : 0;
 }
 
 static size_t count_preallocated(const struct file_write *write)
 {
-    return write->preallocated != NULL ? write->preallocated->count : 0;
+    return write->preallocated != nullptr ? write->preallocated->count : 0;
 }
 
 static size_t space_needed(const struct file_commit *what)
@@ -54,7 +54,7 @@ static size_t space_needed(const struct file_commit *what)
         for (size_t j = 0; write->is_encrypted && j < write->n_extents; j++) {
             const struct extent *extent = &write->extents[j];
 
-            size += extent->data != NULL ? aligned(extent->length) : 0;
+            size += extent->data != nullptr ? aligned(extent->length) : 0;
         }
     }
     return size;
@@ -95,7 +95,7 @@ static Gabion__Extent *encode_extent(struct space *space,
     gabion__extent__init(to);
     to->offset = from->offset;
     to->length = from->length;
-    if (from->data != NULL) {
+    if (from->data != nullptr) {
         to->data = wire_bytes(from->data, from->length);
     } else {
         to->object = from->object + 1;
@@ -185,11 +185,11 @@ static Gabion__FileWrite *encode_write(struct space *space,
         to->extent[to->n_extent++] = encode_extent(space, &from->extents[i]);
     }
     to->hole = take(space, count_holes(from) * sizeof(void *));
-    while (from->holes != NULL &&
+    while (from->holes != nullptr &&
            extent_map_find(from->holes, map_extent_end(&hole), &hole)) {
         to->hole[to->n_hole++] = encode_range(space, &hole);
     }
-    if (from->preallocated != NULL) {
+    if (from->preallocated != nullptr) {
         encode_preallocated(space, from, to);
         to->reserves = to->n_preallocated > 0;
     }
@@ -229,7 +229,7 @@ int file_meta_encode_commit(const struct file_meta_rpc *meta,
     int rc = 0;
 
     *ret_body = body;
-    if (body == NULL) {
+    if (body == nullptr) {
         return -ENOMEM;
     }
     gabion__commit_writes__init(take(&space, sizeof *body));
@@ -277,7 +277,7 @@ static int64_t shown_ctime_of(const struct inode_change *change,
                               const struct file_write *write)
 {
     int64_t edited_ns =
-        change->inode != NULL ? inode_info(change->inode).edited_ns : 0;
+        change->inode != nullptr ? inode_info(change->inode).edited_ns : 0;
 
     return edited_ns >= write->set.ctime_ns ? edited_ns : 0;
 }
@@ -291,7 +291,7 @@ static int begin_sending(struct file_meta_rpc *meta,
     int rc = 0;
 
     sending->changes = calloc(what->n_writes, sizeof *sending->changes);
-    if (sending->changes == NULL) {
+    if (sending->changes == nullptr) {
         return -ENOMEM;
     }
     for (size_t i = 0; i < what->n_writes; i++) {
@@ -313,11 +313,11 @@ static int begin_sending(struct file_meta_rpc *meta,
     sending->op.is_granted = what->is_promised;
     sending->op.ended_ino = what->ended_ino;
     sending->op.ended_change = what->ended_change;
-    if (what->ret_ticket != NULL) {
+    if (what->ret_ticket != nullptr) {
         rc = commit_ticket_new(meta->session, shard, what->session,
                                &sending->ticket);
     }
-    if (sending->ticket != NULL) {
+    if (sending->ticket != nullptr) {
         commit_ticket_record(sending->ticket, &sending->op, what->id);
     }
     return rc;
@@ -346,10 +346,10 @@ static void end_sending(const struct sending *sending,
 {
     const struct file_commit *what = &part->commit;
 
-    if (sending->ticket != NULL) {
+    if (sending->ticket != nullptr) {
         end_ticket(sending, what, part->rc);
     }
-    for (size_t i = 0; sending->changes != NULL && i < what->n_writes; i++) {
+    for (size_t i = 0; sending->changes != nullptr && i < what->n_writes; i++) {
         const Gabion__Attr *attr =
             session_result_attr(result, what->writes[i].ino);
 
@@ -358,8 +358,8 @@ static void end_sending(const struct sending *sending,
             part->ret_attrs[i] = fs_data_attr(attr);
         }
     }
-    if (part->rc == 0 && what->ret_last_write != NULL) {
-        assert(result->op != NULL);
+    if (part->rc == 0 && what->ret_last_write != nullptr) {
+        assert(result->op != nullptr);
         *what->ret_last_write =
             (struct file_last_write){ result->op->written_version,
                                       result->op->is_own_write };
@@ -377,7 +377,7 @@ void file_meta_commit_parts(struct file_meta *base,
     struct sending *sendings = calloc(n, sizeof *sendings);
     struct session_commit *commits = calloc(n, sizeof *commits);
     size_t n_begun = 0;
-    int rc = sendings != NULL && commits != NULL ? 0 : -ENOMEM;
+    int rc = sendings != nullptr && commits != nullptr ? 0 : -ENOMEM;
 
     for (; rc == 0 && n_begun < n; n_begun++) {
         const struct file_commit *what = &parts[n_begun].commit;
@@ -419,8 +419,8 @@ static int submit_routed(struct file_meta_rpc *meta,
 {
     struct file_commit_part part = { *what, ret_attrs, 0 };
     int64_t deadline_ms = meta_client_deadline_ms(meta->meta);
-    bool follows =
-        what->ret_ticket == NULL && what->n_writes == 1 && what->n_objects == 0;
+    bool follows = what->ret_ticket == nullptr && what->n_writes == 1 &&
+                   what->n_objects == 0;
 
     for (;;) {
         uint64_t version = meta_client_slots_version(meta->meta);
@@ -469,7 +469,7 @@ static int queue_commit(const struct file_meta_rpc *meta,
         return rc;
     }
     op->commit_writes->file[0]->is_late = true;
-    rc = session_defer(meta->session, op, ino, 1, op_position, NULL);
+    rc = session_defer(meta->session, op, ino, 1, op_position, nullptr);
     if (rc != 0) {
         inode_deferred_done(meta->inodes, ino, 1);
         return rc;
@@ -492,7 +492,7 @@ static int defer_commit(const struct file_meta_rpc *meta,
     inode_change_begin_before(meta->inodes, write->ino, UINT64_MAX, &change);
     change.has_extents = write->n_extents > 0;
     change.sets_size = write->sets_size;
-    if (change.inode != NULL && !write->basis.is_late &&
+    if (change.inode != nullptr && !write->basis.is_late &&
         inode_info(change.inode).is_owned && inode_attr(change.inode, &attr) &&
         attr.data_version == write->basis.data_version && attr.allocated == 0 &&
         attr.preallocated_to == 0 &&
@@ -503,7 +503,7 @@ static int defer_commit(const struct file_meta_rpc *meta,
         predict_attr(write, &attr);
         *ret_attr = fs_data_attr(&attr);
     }
-    inode_change_end(&change, rc == 0 ? &attr : NULL);
+    inode_change_end(&change, rc == 0 ? &attr : nullptr);
     return rc;
 }
 

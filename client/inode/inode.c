@@ -61,8 +61,8 @@ static struct inode *add_locked(struct inode_table *table, uint64_t ino)
 {
     struct inode *inode = calloc(1, sizeof *inode);
 
-    if (inode == NULL) {
-        return NULL;
+    if (inode == nullptr) {
+        return nullptr;
     }
     inode->table = table;
     inode->ino = ino;
@@ -84,7 +84,7 @@ int inode_table_new(int64_t attr_ms,
 {
     struct inode_table *table = calloc(1, sizeof *table);
 
-    if (table == NULL) {
+    if (table == nullptr) {
         return -ENOMEM;
     }
     TAILQ_INIT(&table->idle);
@@ -94,9 +94,9 @@ int inode_table_new(int64_t attr_ms,
     table->idle_max = n_idle_files;
     table->clock = 1;
     table->own_epoch = 1;
-    (void)pthread_mutex_init(&table->kernel_lock, NULL);
-    (void)pthread_mutex_init(&table->prune_lock, NULL);
-    (void)pthread_mutex_init(&table->lock, NULL);
+    (void)pthread_mutex_init(&table->kernel_lock, nullptr);
+    (void)pthread_mutex_init(&table->prune_lock, nullptr);
+    (void)pthread_mutex_init(&table->lock, nullptr);
     clock_cond_init(&table->removed);
     *ret_table = table;
     return 0;
@@ -109,7 +109,7 @@ void inode_table_set_store(struct inode_table *table, struct file_store *store)
 
 void inode_table_free(struct inode_table *table)
 {
-    if (table == NULL) {
+    if (table == nullptr) {
         return;
     }
     HASH_TABLE_FOR_EACH (link, &table->inodes) {
@@ -141,14 +141,14 @@ int inode_get(struct inode_table *table, uint64_t ino, struct inode **ret_inode)
     LOCK_GUARD(&table->lock);
     struct inode *inode = inode_find_locked(table, ino);
 
-    if (inode == NULL) {
+    if (inode == nullptr) {
         inode = add_locked(table, ino);
     }
-    if (inode != NULL) {
+    if (inode != nullptr) {
         inode->refs++;
     }
     *ret_inode = inode;
-    return inode != NULL ? 0 : -ENOMEM;
+    return inode != nullptr ? 0 : -ENOMEM;
 }
 
 struct inode *inode_find(struct inode_table *table, uint64_t ino)
@@ -156,7 +156,7 @@ struct inode *inode_find(struct inode_table *table, uint64_t ino)
     LOCK_GUARD(&table->lock);
     struct inode *inode = inode_find_locked(table, ino);
 
-    if (inode != NULL) {
+    if (inode != nullptr) {
         inode->refs++;
     }
     return inode;
@@ -178,7 +178,7 @@ static void leave_trace_locked(const struct inode *inode)
 void inode_release_and_unlock(struct inode *inode, struct file *file)
 {
     struct inode_table *table = inode->table;
-    struct file *last = NULL;
+    struct file *last = nullptr;
     bool is_free =
         inode->refs == 0 && inode->lookups == 0 && inode->n_open == 0;
 
@@ -203,13 +203,13 @@ void inode_release_and_unlock(struct inode *inode, struct file *file)
 
 void inode_put(struct inode *inode)
 {
-    if (inode == NULL) {
+    if (inode == nullptr) {
         return;
     }
     (void)pthread_mutex_lock(&inode->table->lock);
     assert(inode->refs > 0);
     inode->refs--;
-    inode_release_and_unlock(inode, NULL);
+    inode_release_and_unlock(inode, nullptr);
 }
 
 uint64_t inode_number(const struct inode *inode)
@@ -254,7 +254,7 @@ struct inode_info inode_info_of(struct inode_table *table, uint64_t ino)
     LOCK_GUARD(&table->lock);
     const struct inode *inode = inode_find_locked(table, ino);
 
-    return inode != NULL ? describe_locked(inode) : (struct inode_info){ 0 };
+    return inode != nullptr ? describe_locked(inode) : (struct inode_info){ 0 };
 }
 
 struct inode_info inode_info(struct inode *inode)
@@ -269,7 +269,7 @@ void inode_forget(struct inode_table *table, uint64_t ino, uint64_t n)
 
     (void)pthread_mutex_lock(&table->lock);
     inode = inode_find_locked(table, ino);
-    if (inode == NULL) {
+    if (inode == nullptr) {
         (void)pthread_mutex_unlock(&table->lock);
         return;
     }
@@ -277,7 +277,7 @@ void inode_forget(struct inode_table *table, uint64_t ino, uint64_t n)
     must_discard = (inode->link_state == LINK_DISCARDABLE ||
                     inode->link_state == LINK_DRAFT) &&
                    !inode_is_referenced_locked(inode);
-    inode_release_and_unlock(inode, NULL);
+    inode_release_and_unlock(inode, nullptr);
     if (must_discard) {
         file_store_discard(table->store, ino);
     }
@@ -318,8 +318,8 @@ bool inode_needs_attr(struct inode_table *table, uint64_t ino)
     LOCK_GUARD(&table->lock);
     const struct inode *inode = inode_find_locked(table, ino);
 
-    return inode == NULL || (!inode_is_fresh_locked(inode) &&
-                             inode_is_untouched_locked(inode, table->clock));
+    return inode == nullptr || (!inode_is_fresh_locked(inode) &&
+                                inode_is_untouched_locked(inode, table->clock));
 }
 
 void inode_later_attr(struct inode *inode, Gabion__Attr *attr)
@@ -387,9 +387,10 @@ void inode_table_cache_attr(struct inode_table *table,
                             inode_stamp request_stamp,
                             const Gabion__Attr *attr)
 {
-    struct inode *inode = attr != NULL ? inode_find(table, attr->ino) : NULL;
+    struct inode *inode =
+        attr != nullptr ? inode_find(table, attr->ino) : nullptr;
 
-    if (inode != NULL && !inode_info(inode).is_owned) {
+    if (inode != nullptr && !inode_info(inode).is_owned) {
         (void)inode_cache_attr(inode, request_stamp, attr);
     }
     inode_put(inode);
@@ -402,7 +403,7 @@ bool inode_is_untouched(struct inode_table *table,
     LOCK_GUARD(&table->lock);
     const struct inode *inode = inode_find_locked(table, ino);
 
-    return inode != NULL
+    return inode != nullptr
                ? inode_is_untouched_locked(inode, request_stamp)
                : inode_history_locked(table, ino).touched <= request_stamp;
 }
@@ -458,10 +459,10 @@ void inode_removal_begin(struct inode_table *table,
 void inode_change_end(struct inode_change *change, const Gabion__Attr *attr)
 {
     struct inode *inode = change->inode;
-    struct file *file = NULL;
+    struct file *file = nullptr;
     bool is_alone;
 
-    if (inode == NULL) {
+    if (inode == nullptr) {
         return;
     }
     (void)pthread_mutex_lock(&inode->table->lock);
@@ -470,7 +471,7 @@ void inode_change_end(struct inode_change *change, const Gabion__Attr *attr)
     inode->n_committing -= change->is_commit;
     if (change->is_removal) {
         inode->n_removing--;
-        if (attr != NULL && attr->nlink == 0 &&
+        if (attr != nullptr && attr->nlink == 0 &&
             inode->link_state == LINK_NAMED) {
             state_move(&inode_link_machine, &inode->link_state,
                        LINK_UNLINKED_HERE);
@@ -484,7 +485,7 @@ void inode_change_end(struct inode_change *change, const Gabion__Attr *attr)
     if (!change->is_commit || !inode_is_owned_locked(inode)) {
         inode_drop_xattrs_locked(inode);
     }
-    if (attr != NULL) {
+    if (attr != nullptr) {
         inode_set_attr_locked(inode, attr);
         inode->attr_stamp = change->began;
         if (change->has_extents && !inode->was_written) {
@@ -492,12 +493,12 @@ void inode_change_end(struct inode_change *change, const Gabion__Attr *attr)
             inode_update_ledger_locked(inode);
         }
         inode_pages_changed_locked(inode, change);
-        file = attr->nlink == 0 ? inode_retire_file_locked(inode) : NULL;
+        file = attr->nlink == 0 ? inode_retire_file_locked(inode) : nullptr;
     }
-    if (attr == NULL || !is_alone) {
+    if (attr == nullptr || !is_alone) {
         inode_outdate_attr_locked(inode);
     }
     inode->refs--;
     inode_release_and_unlock(inode, file);
-    change->inode = NULL;
+    change->inode = nullptr;
 }

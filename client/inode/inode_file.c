@@ -24,10 +24,10 @@ struct file *inode_take_file_locked(struct inode *inode)
     struct file *file = inode->file;
 
     idle_remove_locked(inode);
-    if (file != NULL) {
+    if (file != nullptr) {
         state_move(&inode_file_machine, &inode->file_state, INODE_FILE_NONE);
     }
-    inode->file = NULL;
+    inode->file = nullptr;
     return file;
 }
 
@@ -35,8 +35,8 @@ struct file *inode_retire_file_locked(struct inode *inode)
 {
     struct inode_table *table = inode->table;
 
-    if (inode->file == NULL || inode->n_open > 0) {
-        return NULL;
+    if (inode->file == nullptr || inode->n_open > 0) {
+        return nullptr;
     }
     if (inode->attr_state != ATTR_UNKNOWN && inode->attr.nlink == 0) {
         return inode_take_file_locked(inode);
@@ -48,7 +48,7 @@ struct file *inode_retire_file_locked(struct inode *inode)
     }
     return table->n_idle > table->idle_max
                ? inode_take_file_locked(TAILQ_FIRST(&table->idle))
-               : NULL;
+               : nullptr;
 }
 
 /* -------------------------------------------------------------- open files */
@@ -57,7 +57,7 @@ int inode_open(struct inode *inode, struct file **ret_file)
 {
     struct inode_table *table = inode->table;
     struct file *file;
-    struct file *surplus = NULL;
+    struct file *surplus = nullptr;
     int rc;
 
     (void)pthread_mutex_lock(&table->lock);
@@ -68,10 +68,10 @@ int inode_open(struct inode *inode, struct file **ret_file)
     idle_remove_locked(inode);
     file = inode->file;
     (void)pthread_mutex_unlock(&table->lock);
-    if (ret_file != NULL) {
+    if (ret_file != nullptr) {
         *ret_file = file;
     }
-    if (file != NULL || ret_file == NULL) {
+    if (file != nullptr || ret_file == nullptr) {
         return 0;
     }
     rc = file_get(table->store, inode->ino, &file);
@@ -80,7 +80,7 @@ int inode_open(struct inode *inode, struct file **ret_file)
         return rc;
     }
     (void)pthread_mutex_lock(&table->lock);
-    if (inode->file == NULL) {
+    if (inode->file == nullptr) {
         state_move(&inode_file_machine, &inode->file_state, INODE_FILE_USED);
         inode->file = file;
     } else {
@@ -104,7 +104,7 @@ int inode_hold(struct inode_table *table,
         rc = inode_open(inode, ret_file);
         inode_put(inode);
     }
-    *ret_inode = rc == 0 ? inode : NULL;
+    *ret_inode = rc == 0 ? inode : nullptr;
     return rc;
 }
 
@@ -121,5 +121,5 @@ struct file *inode_find_file(struct inode *inode)
 {
     struct file_store *store = inode->table->store;
 
-    return store != NULL ? file_find(store, inode->ino) : NULL;
+    return store != nullptr ? file_find(store, inode->ino) : nullptr;
 }

@@ -48,7 +48,7 @@ static void save_locked(const struct inode *inode,
     saved->refused_from = inode->pages.refused_from;
     saved->refused_end = inode->pages.refused_end;
     saved->found_in = inode->found_in;
-    if (inode->name.text != NULL) {
+    if (inode->name.text != nullptr) {
         saved->name = arena_strdup(arena, inode->name.text);
         saved->has_lost_name = inode_name_is_lost_locked(inode);
     }
@@ -89,7 +89,7 @@ static void load_content_locked(struct inode *inode,
 {
     struct inode_pages *pages = &inode->pages;
 
-    if (saved->attr != NULL) {
+    if (saved->attr != nullptr) {
         inode->attr = attr_copy(saved->attr);
         inode->attr.is_shared = false;
     }
@@ -122,7 +122,7 @@ static void load_locked(struct inode *inode, const Gabion__SavedInode *saved)
     }
     inode->pages.refused_ms = now_ms;
     inode->pages.was_exported = true;
-    if (saved->content != NULL && saved->content->is_moving) {
+    if (saved->content != nullptr && saved->content->is_moving) {
         inode->name.is_moving = true;
         inode->name.inherited_ms = now_ms;
     }
@@ -140,7 +140,7 @@ static void load_locked(struct inode *inode, const Gabion__SavedInode *saved)
     inode->link_state = saved->is_released        ? LINK_RELEASED
                         : saved->is_unlinked_here ? LINK_UNLINKED_HERE
                                                   : LINK_NAMED;
-    if (saved->content != NULL) {
+    if (saved->content != nullptr) {
         load_content_locked(inode, saved->content, now_ms);
     }
     if (saved->lookups > inode->lookups) { /* last, because it is recorded */
@@ -165,7 +165,7 @@ int inode_load(struct inode_table *table, const Gabion__SavedInode *saved)
     load_locked(inode, saved);
     assert(!inode_is_fresh_locked(inode)); /* H4 */
     inode->refs--;
-    inode_release_and_unlock(inode, NULL);
+    inode_release_and_unlock(inode, nullptr);
     return 0;
 }
 
@@ -180,7 +180,7 @@ void inode_load_attr(struct inode *inode, const Gabion__Attr *attr)
 int inode_load_creation(struct inode_table *table, uint64_t ino)
 {
     struct inode *inode;
-    int rc = inode_hold(table, ino, NULL, &inode);
+    int rc = inode_hold(table, ino, nullptr, &inode);
 
     if (rc != 0) {
         return rc;
@@ -197,7 +197,7 @@ void inode_end_creation(struct inode_table *table, uint64_t ino)
 {
     struct inode *inode = inode_find(table, ino);
 
-    assert(inode != NULL);
+    assert(inode != nullptr);
     inode_close(inode);
     inode_put(inode);
 }
@@ -224,7 +224,7 @@ void inode_adopt(struct inode_table *table, uint64_t ino)
             inode_lookups_add_locked(inode, 1);
         }
         inode->refs--;
-        inode_release_and_unlock(inode, NULL);
+        inode_release_and_unlock(inode, nullptr);
     }
 }
 

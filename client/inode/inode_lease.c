@@ -61,9 +61,9 @@ void inode_table_renew(struct inode_table *table,
 static void use_term_locked(struct inode_term *term)
 {
     term->used_ms = clock_boot_ms();
-    if (term->waiter != NULL) {
+    if (term->waiter != nullptr) {
         worker_wake(term->waiter);
-        term->waiter = NULL;
+        term->waiter = nullptr;
     }
 }
 
@@ -128,7 +128,7 @@ bool inode_is_unchanged(struct inode_table *table,
     LOCK_GUARD(&table->lock);
     const struct inode *inode = inode_find_locked(table, ino);
 
-    if (inode != NULL) {
+    if (inode != nullptr) {
         return inode_is_untouched_locked(inode, own_stamp) &&
                inode_has_lease_locked(inode, request_stamp);
     }
@@ -240,7 +240,7 @@ int64_t inode_export_name(struct inode *named,
     LOCK_GUARD(&table->lock);
     struct inode *inode = inode_find_locked(table, directory);
 
-    if (inode != NULL && !expects_recall_locked(inode) &&
+    if (inode != nullptr && !expects_recall_locked(inode) &&
         (is_shared
              ? inode_has_lease_locked(inode, request_stamp)
              : inode_is_owned_locked(inode) && inode->owned <= request_stamp)) {
@@ -269,7 +269,7 @@ static void sleep_until(int64_t until_ms)
     int64_t ms;
 
     while ((ms = until_ms - clock_mono_ms()) > 0) {
-        (void)nanosleep(&(struct timespec){ .tv_nsec = ms * 1000000 }, NULL);
+        (void)nanosleep(&(struct timespec){ .tv_nsec = ms * 1000000 }, nullptr);
     }
 }
 
@@ -286,7 +286,7 @@ static void await_expiry(struct inode_table *table, int64_t names_until_ms)
  * GETATTR of a read that must see another mount's change. */
 static bool may_have_attr_locked(const struct inode *inode)
 {
-    return inode != NULL && inode->attr_exported_ms != 0 &&
+    return inode != nullptr && inode->attr_exported_ms != 0 &&
            kernel_now_ms() < inode->attr_expires_ms;
 }
 
@@ -305,8 +305,8 @@ static int invalidate(struct inode_table *table, uint64_t ino)
 {
     inode_size_note_crossing(table, ino);
     LOCK_GUARD(&table->kernel_lock);
-    return table->invalidate != NULL ? table->invalidate(table->kernel, ino)
-                                     : 0;
+    return table->invalidate != nullptr ? table->invalidate(table->kernel, ino)
+                                        : 0;
 }
 
 /* The kernel ignores attributes that it requested before an invalidation,
@@ -333,7 +333,7 @@ void inode_invalidate_kernel_attr(struct inode_table *table, uint64_t ino)
     /* A needless second invalidation would void a GETATTR in progress. */
     LOCK_GUARD(&table->lock);
     inode = inode_find_locked(table, ino);
-    if (rc == 0 && inode != NULL && inode->attr_exported_ms < began_ms) {
+    if (rc == 0 && inode != nullptr && inode->attr_exported_ms < began_ms) {
         inode->attr_exported_ms = 0;
     }
 }
@@ -351,7 +351,7 @@ void inode_recall(struct inode_table *table, uint64_t ino)
 
     (void)pthread_mutex_lock(&table->lock);
     inode = inode_find_locked(table, ino);
-    if (inode != NULL) {
+    if (inode != nullptr) {
         const int64_t now_ms = clock_mono_ms();
         const bool is_first = now_ms >= inode->contended_until_ms;
 
@@ -367,7 +367,7 @@ void inode_recall(struct inode_table *table, uint64_t ino)
         inode_record_locked(
             table, ino, (struct inode_history){ .recalled = ++table->clock });
     }
-    if (table->watcher != NULL) {
+    if (table->watcher != nullptr) {
         worker_wake(table->watcher);
     }
     (void)pthread_mutex_unlock(&table->lock);
@@ -379,7 +379,7 @@ static int64_t names_until_ms_of(struct inode_table *table, uint64_t directory)
     LOCK_GUARD(&table->lock);
     const struct inode *inode = inode_find_locked(table, directory);
 
-    return inode != NULL ? inode->names_until_ms : 0;
+    return inode != nullptr ? inode->names_until_ms : 0;
 }
 
 bool inode_has_exported_names(struct inode_table *table, uint64_t directory)
@@ -394,9 +394,9 @@ bool inode_lease_outlasts_names(struct inode_table *table,
     LOCK_GUARD(&table->lock);
     const struct inode *inode = inode_find_locked(table, directory);
 
-    return inode == NULL || (inode_has_lease_locked(inode, request_stamp) &&
-                             inode->names_until_ms - clock_mono_ms() <
-                                 lease_left_ms_locked(inode));
+    return inode == nullptr || (inode_has_lease_locked(inode, request_stamp) &&
+                                inode->names_until_ms - clock_mono_ms() <
+                                    lease_left_ms_locked(inode));
 }
 
 void inode_await_names(struct inode_table *table, uint64_t directory)
@@ -408,7 +408,7 @@ void inode_await_names(struct inode_table *table, uint64_t directory)
  */
 static bool pass_on_locked(struct inode *directory, int64_t until_ms)
 {
-    if (directory == NULL || !inode_is_fresh_locked(directory) ||
+    if (directory == nullptr || !inode_is_fresh_locked(directory) ||
         clock_mono_ms() < directory->contended_until_ms) {
         return false;
     }
@@ -429,8 +429,8 @@ void inode_move_name(struct inode_table *table,
     (void)pthread_mutex_lock(&table->lock);
     named = inode_find_locked(table, ino);
     source = inode_find_locked(table, from);
-    if (from != to && source != NULL && now_ms < source->names_until_ms &&
-        (named == NULL || now_ms < named->named_until_ms) &&
+    if (from != to && source != nullptr && now_ms < source->names_until_ms &&
+        (named == nullptr || now_ms < named->named_until_ms) &&
         !pass_on_locked(inode_find_locked(table, to), source->names_until_ms)) {
         until_ms = source->names_until_ms;
         source->contended_until_ms = now_ms + CONTENDED_MS; /* not each time */
@@ -447,7 +447,7 @@ static uint64_t recall_next_locked(struct hash_link *link,
                                    const struct inode_term *term,
                                    int64_t *names_until_ms)
 {
-    for (; link != NULL; link = link->next) {
+    for (; link != nullptr; link = link->next) {
         struct inode *inode = HASH_ENTRY(link, struct inode, link);
 
         if (term_of(inode->table, inode->ino) != term ||

@@ -30,7 +30,7 @@ bool inode_prune_from_kernel(struct inode_table *table,
                              size_t n)
 {
     LOCK_GUARD(&table->prune_lock);
-    return table->prune != NULL && table->prune(table->kernel, inos, n) == 0;
+    return table->prune != nullptr && table->prune(table->kernel, inos, n) == 0;
 }
 
 int inode_table_copy_numbers(struct inode_table *table,
@@ -40,7 +40,7 @@ int inode_table_copy_numbers(struct inode_table *table,
     LOCK_GUARD(&table->lock);
     *ret_inos = calloc(table->inodes.n_entries + 1, sizeof **ret_inos);
     *ret_n = 0;
-    if (*ret_inos == NULL) {
+    if (*ret_inos == nullptr) {
         return -ENOMEM;
     }
     HASH_TABLE_FOR_EACH (link, &table->inodes) {
@@ -95,13 +95,13 @@ void inode_update_ledger_locked(const struct inode *inode)
     Gabion__SavedContent content;
     Gabion__SavedInode saved;
 
-    if (inode->lookups == 0 || inode->table->ledger == NULL) {
+    if (inode->lookups == 0 || inode->table->ledger == nullptr) {
         return;
     }
     gabion__saved_inode__init(&saved);
     saved.ino = inode->ino;
     saved.mode = inode->attr.mode & S_IFMT;
-    if (inode->name.text != NULL) {
+    if (inode->name.text != nullptr) {
         saved.found_in = inode->found_in;
         saved.name = inode->name.text;
         saved.has_lost_name = inode_name_is_lost_locked(inode);

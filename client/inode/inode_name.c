@@ -27,7 +27,7 @@ static struct inode *find_locked(struct inode_table *table,
             return inode;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 uint64_t inode_name_find(struct inode_table *table,
@@ -37,7 +37,7 @@ uint64_t inode_name_find(struct inode_table *table,
     LOCK_GUARD(&table->lock);
     const struct inode *inode = find_locked(table, parent, name);
 
-    return inode != NULL ? inode->ino : 0;
+    return inode != nullptr ? inode->ino : 0;
 }
 
 uint64_t inode_name_find_directory(struct inode_table *table,
@@ -47,8 +47,8 @@ uint64_t inode_name_find_directory(struct inode_table *table,
     LOCK_GUARD(&table->lock);
     const struct inode *inode = find_locked(table, parent, name);
 
-    return inode != NULL && S_ISDIR(inode->attr.mode) && inode->lookups > 0 &&
-                   !inode->name.may_go
+    return inode != nullptr && S_ISDIR(inode->attr.mode) &&
+                   inode->lookups > 0 && !inode->name.may_go
                ? inode->ino
                : 0;
 }
@@ -60,7 +60,7 @@ void inode_name_let_go(struct inode_table *table,
     LOCK_GUARD(&table->lock);
     struct inode *inode = find_locked(table, parent, name);
 
-    if (inode != NULL) {
+    if (inode != nullptr) {
         inode->name.may_go = true;
     }
 }
@@ -84,7 +84,7 @@ static void drop_locked(struct inode_table *table,
 {
     struct inode *inode = find_locked(table, parent, name);
 
-    if (inode != NULL) {
+    if (inode != nullptr) {
         inode_name_unindex_locked(inode);
         inode_update_ledger_locked(inode);
     }
@@ -120,7 +120,7 @@ static void set_locked(struct inode *inode,
     bool was_indexed = inode->name.is_indexed;
 
     inode_name_unindex_locked(inode);
-    if (inode->name.text == NULL || strcmp(inode->name.text, name) != 0) {
+    if (inode->name.text == nullptr || strcmp(inode->name.text, name) != 0) {
         free(inode->name.text);
         inode->name.text = strndup(name, NAME_MAX);
     }
@@ -132,7 +132,7 @@ static void set_locked(struct inode *inode,
         inode->name.database =
             (uint32_t)hash_buffer(parent, name, file.stem_length) | 1u;
     }
-    if (!is_lost && inode->name.text != NULL) {
+    if (!is_lost && inode->name.text != nullptr) {
         drop_locked(inode->table, parent, name);
         hash_table_insert(&inode->table->names, &inode->name.link,
                           inode->name.hash >> 1);
@@ -167,7 +167,7 @@ struct file_origin inode_name_origin(struct inode *inode)
                                   .gid = inode->attr.gid,
                                   .policy = inode->attr.policy };
 
-    if (inode->name.text != NULL) {
+    if (inode->name.text != nullptr) {
         origin.parent = inode->found_in;
         memcpy(origin.name, inode->name.text, strlen(inode->name.text) + 1);
     }
@@ -186,7 +186,8 @@ static void cover_locked(struct inode *inode, uint64_t ino, inode_stamp stamp)
     const struct inode *leased = inode_find_locked(inode->table, ino);
 
     inode->name.covered_by = ino;
-    inode->name.is_exclusive = leased != NULL && inode_is_owned_locked(leased);
+    inode->name.is_exclusive =
+        leased != nullptr && inode_is_owned_locked(leased);
     inode->name.stamp = inode->name.is_exclusive ? leased->owned : stamp;
 }
 
@@ -198,7 +199,7 @@ void inode_name_move(struct inode_table *table,
     LOCK_GUARD(&table->lock);
     struct inode *inode = inode_find_locked(table, ino);
 
-    if (inode != NULL) {
+    if (inode != nullptr) {
         set_locked(inode, parent, name, false);
         cover_locked(inode, parent, table->clock);
     }
@@ -230,7 +231,7 @@ static bool is_covered_locked(const struct inode *inode)
     const struct inode *leased =
         inode_find_locked(inode->table, inode->name.covered_by);
 
-    if (leased == NULL) {
+    if (leased == nullptr) {
         return false;
     }
     if (inode->name.is_exclusive) {
@@ -266,7 +267,7 @@ void inode_name_set_moving(struct inode_table *table,
     LOCK_GUARD(&table->lock);
     struct inode *inode = inode_find_locked(table, ino);
 
-    if (inode != NULL) {
+    if (inode != nullptr) {
         inode->name.is_moving = is_moving;
         inode_update_ledger_locked(inode);
     }
@@ -303,7 +304,7 @@ void inode_name_path(struct inode_table *table,
 
     assert(size > NAME_MAX);
     memcpy(ret_path, "?", sizeof "?");
-    while (inode != NULL && inode->name.text != NULL &&
+    while (inode != nullptr && inode->name.text != nullptr &&
            strlen(inode->name.text) < start) {
         size_t length = strlen(inode->name.text);
 
@@ -319,7 +320,8 @@ void inode_name_path(struct inode_table *table,
 
 static const char *text_of(const struct inode *inode)
 {
-    return inode != NULL && inode->name.text != NULL ? inode->name.text : "";
+    return inode != nullptr && inode->name.text != nullptr ? inode->name.text
+                                                           : "";
 }
 
 bool inode_name_is_lmdb_lock(struct inode_table *table, uint64_t ino)
@@ -338,7 +340,7 @@ bool inode_name_is_lmdb_data_of(struct inode_table *table,
     const struct inode *data_inode = inode_find_locked(table, data);
     const struct inode *lock_inode = inode_find_locked(table, lock);
 
-    if (data_inode == NULL || lock_inode == NULL ||
+    if (data_inode == nullptr || lock_inode == nullptr ||
         data_inode->found_in != lock_inode->found_in) {
         return false;
     }
@@ -356,8 +358,8 @@ bool inode_name_is_wal_of(struct inode_table *table,
     const struct inode *log_inode = inode_find_locked(table, log);
     const struct inode *index_inode = inode_find_locked(table, index);
 
-    return log_inode != NULL && !log_inode->name.is_wal_index &&
-           index_inode != NULL && index_inode->name.is_wal_index &&
+    return log_inode != nullptr && !log_inode->name.is_wal_index &&
+           index_inode != nullptr && index_inode->name.is_wal_index &&
            log_inode->name.database == index_inode->name.database;
 }
 
@@ -367,9 +369,9 @@ static bool is_journal_locked(struct inode_table *table,
                               uint64_t database)
 {
     const struct inode *inode = inode_find_locked(table, database);
-    const char *stem = inode != NULL ? inode->name.text : NULL;
+    const char *stem = inode != nullptr ? inode->name.text : nullptr;
 
-    return name != NULL && stem != NULL && inode->found_in == parent &&
+    return name != nullptr && stem != nullptr && inode->found_in == parent &&
            database_name_belongs_to(name, DATABASE_SQLITE_JOURNAL, stem);
 }
 
@@ -389,6 +391,6 @@ bool inode_name_is_journal_of(struct inode_table *table,
     LOCK_GUARD(&table->lock);
     const struct inode *inode = inode_find_locked(table, journal);
 
-    return inode != NULL && is_journal_locked(table, inode->found_in,
-                                              inode->name.text, database);
+    return inode != nullptr && is_journal_locked(table, inode->found_in,
+                                                 inode->name.text, database);
 }

@@ -20,7 +20,7 @@
 
 bool inode_is_referenced_locked(const struct inode *inode)
 {
-    return inode != NULL && (inode->n_open > 0 || inode->lookups > 0);
+    return inode != nullptr && (inode->n_open > 0 || inode->lookups > 0);
 }
 
 bool inode_is_unlinked_here_locked(const struct inode *inode)
@@ -50,7 +50,7 @@ void inode_table_list(struct inode_table *table, struct coarse_set *set)
     (void)pthread_mutex_lock(&table->lock);
     for (size_t i = 0; i < hash_table_n_buckets(&table->inodes); i++) {
         for (struct hash_link *link = hash_table_bucket(&table->inodes, i);
-             link != NULL; link = link->next) {
+             link != nullptr; link = link->next) {
             coarse_set_add(set, HASH_ENTRY(link, struct inode, link)->ino);
         }
         if (i % LIST_BUCKETS == LIST_BUCKETS - 1) {
@@ -76,7 +76,7 @@ static bool hold_unconfirmed_locked(struct inode *inode)
 
 static bool must_hold_locked(struct inode *inode, bool is_pruned)
 {
-    if (inode != NULL && inode->n_deferred > 0) {
+    if (inode != nullptr && inode->n_deferred > 0) {
         return true; /* that op may give a name to a draft */
     }
     if (!inode_is_referenced_locked(inode)) {
@@ -105,7 +105,7 @@ bool inode_orphaned(struct inode_table *table, uint64_t ino)
         inode_trace_locked(table, ino)->released_ino = ino;
         table->released = ++table->clock;
     }
-    if (!is_held && inode != NULL) {
+    if (!is_held && inode != nullptr) {
         state_move(&inode_link_machine, &inode->link_state, LINK_RELEASED);
         inode_outdate_attr_locked(inode);
     }
@@ -118,7 +118,7 @@ bool inode_discard_on_forget(struct inode_table *table, uint64_t ino)
     struct inode *inode = inode_find_locked(table, ino);
     bool is_referenced = inode_is_referenced_locked(inode);
 
-    if (inode != NULL && inode->own_state == OWN_BY_FILE_LEASE) {
+    if (inode != nullptr && inode->own_state == OWN_BY_FILE_LEASE) {
         is_referenced = true; /* another mount may have it open */
     } else if (is_referenced &&
                state_can_move(&inode_link_machine, inode->link_state,

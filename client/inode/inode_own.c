@@ -105,7 +105,7 @@ bool inode_disown(struct inode_table *table, uint64_t ino)
 
     (void)pthread_mutex_lock(&table->lock);
     inode = inode_find_locked(table, ino);
-    was_own = inode != NULL && inode->own_epoch != 0;
+    was_own = inode != nullptr && inode->own_epoch != 0;
     if (was_own) {
         disown_locked(inode);
     }
@@ -123,7 +123,7 @@ bool inode_try_disown(struct inode_table *table, uint64_t ino)
     (void)inode_disown(table, ino);
     LOCK_GUARD(&table->lock);
     inode = inode_find_locked(table, ino);
-    return inode == NULL || inode->n_owned_uses == 0;
+    return inode == nullptr || inode->n_owned_uses == 0;
 }
 
 void inode_disown_all(struct inode_table *table)
@@ -183,7 +183,7 @@ void inode_edit(struct inode_table *table,
 
     (void)pthread_mutex_lock(&table->lock);
     inode = inode_find_locked(table, ino);
-    is_known = inode != NULL &&
+    is_known = inode != nullptr &&
                (inode_is_owned_locked(inode) || edit->moved_to != 0) &&
                inode_is_fresh_locked(inode);
     if (is_known) {
@@ -193,7 +193,7 @@ void inode_edit(struct inode_table *table,
     (void)pthread_mutex_unlock(&table->lock);
     if (!is_known) {
         inode_change_begin(table, ino, &change);
-        inode_change_end(&change, NULL);
+        inode_change_end(&change, nullptr);
     }
 }
 
@@ -219,7 +219,7 @@ void inode_note_edit(struct inode_table *table, uint64_t ino, int64_t ctime_ns)
     LOCK_GUARD(&table->lock);
     struct inode *inode = inode_find_locked(table, ino);
 
-    if (inode != NULL) {
+    if (inode != nullptr) {
         inode->edited_ns = ctime_ns;
     }
 }
@@ -233,7 +233,7 @@ void inode_deferred(struct inode_table *table,
     for (size_t i = 0; i < n; i++) {
         struct inode *inode = inode_find_locked(table, inos[i]);
 
-        if (inode != NULL && order > inode->last_deferred) {
+        if (inode != nullptr && order > inode->last_deferred) {
             inode->last_deferred = order;
         }
     }
@@ -248,10 +248,10 @@ void inode_deferred_done(struct inode_table *table,
 
         (void)pthread_mutex_lock(&table->lock);
         inode = inode_find_locked(table, inos[i]);
-        assert(inode != NULL && inode->n_deferred > 0);
+        assert(inode != nullptr && inode->n_deferred > 0);
         inode->n_deferred--;
         inode->arrived = ++table->clock;
         inode->refs--;
-        inode_release_and_unlock(inode, NULL);
+        inode_release_and_unlock(inode, nullptr);
     }
 }

@@ -190,7 +190,7 @@ int inode_pages_list_mapped(struct inode_table *table,
                             uint64_t **ret_inos,
                             size_t *ret_n)
 {
-    *ret_inos = NULL;
+    *ret_inos = nullptr;
     *ret_n = 0;
     LOCK_GUARD(&table->lock);
     HASH_TABLE_FOR_EACH (link, &table->inodes) {

@@ -129,7 +129,7 @@ bool inode_pages_wait_locked(struct inode *inode, int64_t until_ms)
 
 void inode_pages_wake_locked(struct inode *inode)
 {
-    if (inode->table->pages_worker != NULL) {
+    if (inode->table->pages_worker != nullptr) {
         (void)pthread_cond_broadcast(&inode->table->pages_worker->changed);
     }
 }
@@ -138,7 +138,7 @@ static struct pages_worker *running_locked(const struct inode_table *table)
 {
     struct pages_worker *worker = table->pages_worker;
 
-    return worker != NULL && !worker->is_stopped ? worker : NULL;
+    return worker != nullptr && !worker->is_stopped ? worker : nullptr;
 }
 
 static bool is_tiered_locked(const struct inode *inode)
@@ -157,7 +157,7 @@ void inode_pages_watch_locked(struct inode *inode)
 {
     struct pages_worker *worker = running_locked(inode->table);
 
-    if (worker == NULL || inode->pages.scan != SCAN_NONE ||
+    if (worker == nullptr || inode->pages.scan != SCAN_NONE ||
         !must_watch_locked(inode)) {
         return;
     }
@@ -180,11 +180,12 @@ size_t inode_pages_list_doubtful(const struct inode *except,
 {
     LOCK_GUARD(&except->table->lock);
     const struct pages_worker *worker = running_locked(except->table);
-    struct inode *inode = worker != NULL ? LIST_FIRST(&worker->watched) : NULL;
+    struct inode *inode =
+        worker != nullptr ? LIST_FIRST(&worker->watched) : nullptr;
     size_t n = 0;
 
-    *ret_inos = NULL;
-    for (; inode != NULL; inode = LIST_NEXT(inode, pages.watched_link)) {
+    *ret_inos = nullptr;
+    for (; inode != nullptr; inode = LIST_NEXT(inode, pages.watched_link)) {
         if (inode != except &&
             (!inode_pages_are_valid_locked(inode) ||
              !is_leased_locked(inode)) &&
@@ -199,11 +200,12 @@ size_t inode_pages_list_tiered(struct inode_table *table, uint64_t **ret_inos)
 {
     LOCK_GUARD(&table->lock);
     const struct pages_worker *worker = running_locked(table);
-    struct inode *inode = worker != NULL ? LIST_FIRST(&worker->watched) : NULL;
+    struct inode *inode =
+        worker != nullptr ? LIST_FIRST(&worker->watched) : nullptr;
     size_t n = 0;
 
-    *ret_inos = NULL;
-    for (; inode != NULL; inode = LIST_NEXT(inode, pages.watched_link)) {
+    *ret_inos = nullptr;
+    for (; inode != nullptr; inode = LIST_NEXT(inode, pages.watched_link)) {
         if (is_tiered_locked(inode) && ARRAY_GROW(ret_inos, n) == 0) {
             (*ret_inos)[n++] = inode->ino;
         }
@@ -220,7 +222,7 @@ static void put_locked(struct inode *inode)
 
     assert(inode->refs > 0);
     inode->refs--;
-    inode_release_and_unlock(inode, NULL);
+    inode_release_and_unlock(inode, nullptr);
     (void)pthread_mutex_lock(&table->lock);
 }
 
@@ -333,7 +335,8 @@ static bool start_thread_locked(struct inode *inode, void *(*run)(void *inode))
     struct pages_worker *worker = running_locked(inode->table);
     pthread_t thread;
 
-    if (worker == NULL || pthread_create(&thread, NULL, run, inode) != 0) {
+    if (worker == nullptr ||
+        pthread_create(&thread, nullptr, run, inode) != 0) {
         return false;
     }
     (void)pthread_detach(thread);
@@ -344,7 +347,7 @@ static bool start_thread_locked(struct inode *inode, void *(*run)(void *inode))
 
 static void call_waiters(struct pages_waiter *waiter)
 {
-    while (waiter != NULL) {
+    while (waiter != nullptr) {
         struct pages_waiter *next = waiter->next;
 
         waiter->done(waiter->argument);
@@ -362,15 +365,15 @@ static void *run_refreshes(void *argument)
     do {
         struct pages_waiter *waiters = inode->pages.waiters;
 
-        inode->pages.waiters = NULL;
+        inode->pages.waiters = nullptr;
         refresh_locked(inode);
         (void)pthread_mutex_unlock(&table->lock);
         call_waiters(waiters);
         (void)pthread_mutex_lock(&table->lock);
-    } while (inode->pages.waiters != NULL);
+    } while (inode->pages.waiters != nullptr);
     state_move(&refresh_machine, &inode->pages.refresh, REFRESH_NONE);
     end_thread_and_unlock(inode);
-    return NULL;
+    return nullptr;
 }
 
 /* Returns whether a thread serves the inode's waiters. */
@@ -378,10 +381,10 @@ static bool start_refresh_locked(struct inode *inode)
 {
     if (inode->pages.refresh == REFRESH_NONE &&
         start_thread_locked(inode, run_refreshes)) {
-        assert(inode->pages.waiters == NULL);
+        assert(inode->pages.waiters == nullptr);
         state_move(&refresh_machine, &inode->pages.refresh, REFRESH_READY);
     }
-    return running_locked(inode->table) != NULL &&
+    return running_locked(inode->table) != nullptr &&
            inode->pages.refresh != REFRESH_NONE;
 }
 
@@ -401,20 +404,20 @@ void inode_pages_sync(struct inode *inode,
                       const void *argument,
                       size_t size)
 {
-    struct pages_waiter *waiter = NULL;
+    struct pages_waiter *waiter = nullptr;
 
     (void)pthread_mutex_lock(&inode->table->lock);
     if (!inode_pages_are_valid_locked(inode) && start_refresh_locked(inode)) {
         waiter = malloc(sizeof *waiter + size);
     }
-    if (waiter != NULL) {
+    if (waiter != nullptr) {
         waiter->next = inode->pages.waiters;
         waiter->done = done;
         memcpy(waiter->argument, argument, size);
         inode->pages.waiters = waiter;
     }
     (void)pthread_mutex_unlock(&inode->table->lock);
-    if (waiter == NULL) {
+    if (waiter == nullptr) {
         done(argument);
     }
 }
@@ -466,7 +469,7 @@ static void *drop_last(void *argument)
     (void)pthread_mutex_lock(&table->lock);
     inode->pages.n_awaited--;
     end_thread_and_unlock(inode);
-    return NULL;
+    return nullptr;
 }
 
 /* Only a READ caches a page that the file does not fill. */
@@ -563,7 +566,7 @@ static int64_t drain_queue(void *context)
         struct inode *inode = SLIST_FIRST(&queue->inodes);
 
         SLIST_REMOVE_HEAD(&queue->inodes, pages.queued_link);
-        if (running_locked(table) != NULL && inode->n_open > 0) {
+        if (running_locked(table) != nullptr && inode->n_open > 0) {
             revalidate_locked(inode);
         }
         state_move(&scan_machine, &inode->pages.scan, SCAN_WATCHED);
@@ -578,7 +581,7 @@ static void start_revalidation_locked(struct inode *inode)
     struct pages_queue *queue =
         &table->pages_worker->queues[table->shards[ino_slot(inode->ino)]];
 
-    assert(running_locked(table) != NULL);
+    assert(running_locked(table) != nullptr);
     if (!queue->has_thread) {
         queue->has_thread = worker_start(&queue->worker, "revalidate",
                                          drain_queue, queue, 0) == 0;
@@ -613,7 +616,7 @@ static int64_t scan(void *context)
     LOCK_GUARD(&table->lock);
     struct inode *next = LIST_FIRST(&table->pages_worker->watched);
 
-    while (next != NULL) {
+    while (next != nullptr) {
         struct inode *inode = next;
         struct inode_pages *pages = &inode->pages;
         bool is_wanted;
@@ -621,7 +624,7 @@ static int64_t scan(void *context)
         next = LIST_NEXT(inode, pages.watched_link);
         pages->is_readable = pages->is_readable && inode->n_open > 0;
         is_wanted =
-            inode->n_open > 0 && running_locked(table) != NULL &&
+            inode->n_open > 0 && running_locked(table) != nullptr &&
             (must_watch_locked(inode) || inode_pages_are_being_dropped(pages));
         if (is_wanted || pages->scan == SCAN_QUEUED) {
             inode->refs++;
@@ -646,7 +649,7 @@ static void free_worker(struct inode_table *table)
     assert(table->pages_worker->n_invalidating == 0);
     (void)pthread_cond_destroy(&table->pages_worker->changed);
     free(table->pages_worker);
-    table->pages_worker = NULL;
+    table->pages_worker = nullptr;
 }
 
 int inode_pages_start(struct inode_table *table,
@@ -655,7 +658,7 @@ int inode_pages_start(struct inode_table *table,
     struct pages_worker *worker = calloc(1, sizeof *worker);
     int rc;
 
-    if (worker == NULL) {
+    if (worker == nullptr) {
         return -ENOMEM;
     }
     worker->hooks = *hooks;
@@ -677,7 +680,7 @@ void inode_pages_stop(struct inode_table *table)
     LOCK_GUARD(&table->lock);
     struct pages_worker *worker = table->pages_worker;
 
-    if (worker != NULL) {
+    if (worker != nullptr) {
         worker->is_stopped = true;
         while (worker->n_invalidating > 0) {
             (void)pthread_cond_wait(&worker->changed, &table->lock);
@@ -687,7 +690,7 @@ void inode_pages_stop(struct inode_table *table)
 
 void inode_pages_join(struct inode_table *table)
 {
-    if (table == NULL || table->pages_worker == NULL) {
+    if (table == nullptr || table->pages_worker == nullptr) {
         return;
     }
     inode_pages_stop(table);

@@ -244,7 +244,7 @@ int inode_size_end_read(struct inode *inode, const struct short_read *read)
     bool has_turn;
 
     LOCK_GUARD(&inode->table->lock);
-    if (inode->table->pages_worker == NULL) {
+    if (inode->table->pages_worker == nullptr) {
         return 0;
     }
     pages->least_end = MIN(pages->least_end, read->end);
@@ -300,7 +300,7 @@ void inode_size_note_crossing(struct inode_table *table, uint64_t ino)
     LOCK_GUARD(&table->lock);
     struct inode *inode = inode_find_locked(table, ino);
 
-    if (inode != NULL) {
+    if (inode != nullptr) {
         inode->pages.crossed_ms = clock_mono_ms();
     }
 }
@@ -361,7 +361,8 @@ void inode_size_await_lowering(struct inode *inode, uint64_t end)
     int64_t until_ms;
 
     LOCK_GUARD(&inode->table->lock);
-    if (inode->pages.n_lowerings == 0 || inode->table->pages_worker == NULL ||
+    if (inode->pages.n_lowerings == 0 ||
+        inode->table->pages_worker == nullptr ||
         end > inode->attr.size / page_size * page_size) {
         return;
     }

@@ -58,6 +58,6 @@ void inode_check_locked(const struct inode *inode)
     assert(inode->own_state == OWN_NONE || inode->attr_state != ATTR_UNKNOWN);
     assert(inode->own_state != OWN_NONE || inode->n_owned_uses == 0);
     assert(inode->own_state != OWN_DRAINING || inode->n_owned_uses > 0);
-    assert((inode->file_state == INODE_FILE_NONE) == (inode->file == NULL));
+    assert((inode->file_state == INODE_FILE_NONE) == (inode->file == nullptr));
     assert((inode->kernel_state == KERNEL_FORGOTTEN) == (inode->lookups == 0));
 }

@@ -42,7 +42,7 @@ static struct inode_xattr_entry **seek_locked(struct inode *inode,
 {
     struct inode_xattr_entry **link = &inode->xattrs;
 
-    while (*link != NULL && strcmp(name_of(*link), name) < 0) {
+    while (*link != nullptr && strcmp(name_of(*link), name) < 0) {
         link = &(*link)->next;
     }
     return link;
@@ -53,14 +53,15 @@ static struct inode_xattr_entry *find_locked(struct inode *inode,
 {
     struct inode_xattr_entry *entry = *seek_locked(inode, name);
 
-    return entry != NULL && strcmp(name_of(entry), name) == 0 ? entry : NULL;
+    return entry != nullptr && strcmp(name_of(entry), name) == 0 ? entry
+                                                                 : nullptr;
 }
 
 static void remove_locked(struct inode *inode, const char *name)
 {
     struct inode_xattr_entry *entry = find_locked(inode, name);
 
-    if (entry != NULL) {
+    if (entry != nullptr) {
         *seek_locked(inode, name) = entry->next;
         free(entry);
     }
@@ -72,8 +73,8 @@ static size_t count_locked(const struct inode *inode, size_t *ret_size)
     size_t n = 0;
 
     *ret_size = 0;
-    for (const struct inode_xattr_entry *entry = inode->xattrs; entry != NULL;
-         entry = entry->next) {
+    for (const struct inode_xattr_entry *entry = inode->xattrs;
+         entry != nullptr; entry = entry->next) {
         *ret_size += entry->size;
         n++;
     }
@@ -102,13 +103,13 @@ static bool put_locked(struct inode *inode,
     }
     size = state == ENTRY_VALUE ? size : 0;
     entry = malloc(sizeof *entry + size + strlen(name) + 1);
-    if (entry == NULL) {
+    if (entry == nullptr) {
         inode_drop_xattrs_locked(inode);
         return false;
     }
     entry->state = state;
     entry->size = size;
-    if (value != NULL) {
+    if (value != nullptr) {
         memcpy(entry->bytes, value, size);
     }
     memcpy(entry->bytes + size, name, strlen(name) + 1);
@@ -119,7 +120,7 @@ static bool put_locked(struct inode *inode,
 
 void inode_free_xattrs(struct inode *inode)
 {
-    while (inode->xattrs != NULL) {
+    while (inode->xattrs != nullptr) {
         struct inode_xattr_entry *next = inode->xattrs->next;
 
         free(inode->xattrs);
@@ -147,11 +148,12 @@ int inode_xattr(struct inode *inode,
     if (!inode_is_fresh_locked(inode)) {
         return -EAGAIN;
     }
-    if (!inode->attr.has_xattrs || (entry != NULL ? entry->state == ENTRY_ABSENT
-                                                  : inode->has_all_xattrs)) {
+    if (!inode->attr.has_xattrs ||
+        (entry != nullptr ? entry->state == ENTRY_ABSENT
+                          : inode->has_all_xattrs)) {
         return -ENODATA;
     }
-    if (entry != NULL && entry->state == ENTRY_VALUE) {
+    if (entry != nullptr && entry->state == ENTRY_VALUE) {
         memcpy(value, entry->bytes, entry->size);
         *ret_size = entry->size;
         return 0;
@@ -167,10 +169,10 @@ bool inode_list_xattrs(struct inode *inode,
     bool is_known = inode_is_fresh_locked(inode) &&
                     (!inode->attr.has_xattrs || inode->has_all_xattrs);
     const struct inode_xattr_entry *entry =
-        visit != NULL && is_known && inode->attr.has_xattrs ? inode->xattrs
-                                                            : NULL;
+        visit != nullptr && is_known && inode->attr.has_xattrs ? inode->xattrs
+                                                               : nullptr;
 
-    for (; entry != NULL; entry = entry->next) {
+    for (; entry != nullptr; entry = entry->next) {
         visit(context, name_of(entry));
     }
     return is_known;
@@ -204,7 +206,7 @@ void inode_cache_xattr(struct inode *inode,
             inode_free_xattrs(inode);
         }
         (void)put_locked(inode, name,
-                         value != NULL ? ENTRY_VALUE : ENTRY_ABSENT, value,
+                         value != nullptr ? ENTRY_VALUE : ENTRY_ABSENT, value,
                          size);
     }
 }
@@ -213,7 +215,7 @@ static void remove_absent_locked(struct inode *inode)
 {
     struct inode_xattr_entry **link = &inode->xattrs;
 
-    while (*link != NULL) {
+    while (*link != nullptr) {
         struct inode_xattr_entry *entry = *link;
 
         if (entry->state == ENTRY_ABSENT) {
@@ -242,7 +244,7 @@ void inode_cache_xattrs(struct inode *inode,
     if (may_cache_locked(inode, request_stamp)) {
         bool is_complete = true;
 
-        (values != NULL ? inode_free_xattrs : remove_absent_locked)(inode);
+        (values != nullptr ? inode_free_xattrs : remove_absent_locked)(inode);
         /* The names are sorted, so each then belongs near the list's head. */
         for (size_t i = n; is_complete && i-- > 0;) {
             char name[NAME_LENGTH_MAX + 1] = "";
@@ -252,11 +254,11 @@ void inode_cache_xattrs(struct inode *inode,
                 break;
             }
             memcpy(name, names[i].data, names[i].len);
-            if (values != NULL) {
+            if (values != nullptr) {
                 is_complete = put_locked(inode, name, ENTRY_VALUE,
                                          values[i].data, values[i].len);
-            } else if (find_locked(inode, name) == NULL) {
-                is_complete = put_locked(inode, name, ENTRY_NAME, NULL, 0);
+            } else if (find_locked(inode, name) == nullptr) {
+                is_complete = put_locked(inode, name, ENTRY_NAME, nullptr, 0);
             }
         }
         inode->has_all_xattrs = is_complete;
@@ -269,26 +271,26 @@ int inode_fetch_xattr(struct inode *inode,
                       Gabion__GetXattrReply **ret_reply)
 {
     inode_stamp stamp = inode_table_now(inode->table);
-    Gabion__GetXattrReply *reply = NULL;
+    Gabion__GetXattrReply *reply = nullptr;
     int rc = CALL_GET_XATTR(meta_to_inode(meta, inode->ino), &reply,
                             .ino = inode->ino,
-                            .name = wire_text(name != NULL ? name : ""));
+                            .name = wire_text(name != nullptr ? name : ""));
 
-    if (rc == 0 && name == NULL) {
-        inode_cache_xattrs(inode, stamp, reply->name, NULL, reply->n_name);
+    if (rc == 0 && name == nullptr) {
+        inode_cache_xattrs(inode, stamp, reply->name, nullptr, reply->n_name);
     } else if (rc == 0) {
         const ProtobufCBinaryData *value = &reply->value;
 
         inode_cache_xattr(inode, stamp, name,
                           value->len > 0 ? value->data : (const uint8_t *)"",
                           value->len);
-    } else if (rc == -ENODATA && name != NULL) {
-        inode_cache_xattr(inode, stamp, name, NULL, 0);
+    } else if (rc == -ENODATA && name != nullptr) {
+        inode_cache_xattr(inode, stamp, name, nullptr, 0);
     }
-    if (ret_reply != NULL) {
+    if (ret_reply != nullptr) {
         *ret_reply = reply;
     } else {
-        gabion__get_xattr_reply__free_unpacked(reply, NULL);
+        gabion__get_xattr_reply__free_unpacked(reply, nullptr);
     }
     return rc;
 }
@@ -305,9 +307,9 @@ void inode_edit_xattr(struct inode *inode,
     }
     inode->xattrs_changed = ++inode->table->clock;
     if (inode->has_all_xattrs &&
-        put_locked(inode, name, value != NULL ? ENTRY_VALUE : ENTRY_ABSENT,
+        put_locked(inode, name, value != nullptr ? ENTRY_VALUE : ENTRY_ABSENT,
                    value, size)) {
-        inode->attr.has_xattrs = inode->xattrs != NULL;
+        inode->attr.has_xattrs = inode->xattrs != nullptr;
     } else {
         inode_drop_xattrs_locked(inode);
         inode_outdate_attr_locked(inode);

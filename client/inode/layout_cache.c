@@ -108,9 +108,9 @@ struct batch {
 static Gabion__GetLayoutReply *remove_locked(struct layout_cache *ahead,
                                              struct entry *entry)
 {
-    Gabion__GetLayoutReply *layout = NULL;
+    Gabion__GetLayoutReply *layout = nullptr;
 
-    if (entry != NULL) {
+    if (entry != nullptr) {
         layout = entry->layout;
         TAILQ_REMOVE(&ahead->unused, entry, by_age);
         hash_table_remove(&ahead->by_ino, &entry->link);
@@ -124,7 +124,7 @@ static void shrink_locked(struct layout_cache *ahead, size_t size)
 {
     while (ahead->size > size) {
         gabion__get_layout_reply__free_unpacked(
-            remove_locked(ahead, TAILQ_FIRST(&ahead->unused)), NULL);
+            remove_locked(ahead, TAILQ_FIRST(&ahead->unused)), nullptr);
     }
 }
 
@@ -140,7 +140,7 @@ static struct entry *find_requested_locked(const struct layout_cache *ahead,
 {
     struct entry *entry = find_locked(ahead, ino);
 
-    return entry != NULL && entry->layout == NULL ? entry : NULL;
+    return entry != nullptr && entry->layout == nullptr ? entry : nullptr;
 }
 
 static Gabion__GetLayoutReply *take_locked(struct layout_cache *ahead,
@@ -158,7 +158,7 @@ static bool revalidate(const struct layout_cache *ahead,
 {
     struct inode *inode = inode_find(ahead->config.inodes, fetched->ino);
     Gabion__Attr attr;
-    bool is = inode != NULL && inode_attr(inode, &attr) &&
+    bool is = inode != nullptr && inode_attr(inode, &attr) &&
               attr.data_version == fetched->data_version;
 
     inode_put(inode);
@@ -225,10 +225,10 @@ static void expect_data(struct layout_cache *ahead,
     for (; plan->next + n < plan->n && n < EXPECTED_MAX && size < window; n++) {
         struct entry *entry = find_locked(ahead, plan->inos[plan->next + n]);
 
-        if (entry != NULL && entry->layout == NULL) {
+        if (entry != nullptr && entry->layout == nullptr) {
             break;
         }
-        if (entry != NULL) {
+        if (entry != nullptr) {
             uint64_t end = MIN(entry->layout->attr->size, window - size);
 
             file_meta_collect(entry->layout, entry->expected_end, end, &data);
@@ -248,11 +248,11 @@ static Gabion__GetLayoutReply *take_unused(struct layout_cache *ahead,
     struct entry *entry;
 
     LOCK_GUARD(&ahead->lock);
-    while ((entry = find_requested_locked(ahead, ino)) != NULL &&
+    while ((entry = find_requested_locked(ahead, ino)) != nullptr &&
            clock_cond_wait(&ahead->arrived, &ahead->lock, entry->due_ms)) {
     }
     entry = find_locked(ahead, ino);
-    if (entry != NULL && entry->layout != NULL) {
+    if (entry != nullptr && entry->layout != nullptr) {
         follow_locked(ahead, ino);
     } else {
         ahead->streak /= 2;
@@ -272,13 +272,13 @@ static Gabion__GetLayoutReply *take(struct layout_cache *ahead, uint64_t ino)
     Gabion__GetLayoutReply *layout = take_unused(ahead, ino);
     bool was_renamed = take_renamed(ahead, ino);
 
-    if (layout == NULL || revalidate(ahead, layout->attr, was_renamed)) {
+    if (layout == nullptr || revalidate(ahead, layout->attr, was_renamed)) {
         return layout;
     }
-    gabion__get_layout_reply__free_unpacked(layout, NULL);
+    gabion__get_layout_reply__free_unpacked(layout, nullptr);
     LOCK_GUARD(&ahead->lock);
     shrink_locked(ahead, 0);
-    return NULL;
+    return nullptr;
 }
 
 /* They also become the plan. Files that have been opened before are left out,
@@ -326,10 +326,10 @@ static void choose(struct layout_cache *ahead,
            ahead->credit > 0) {
         uint64_t ino = near->inos[near->next++];
         bool is_new = ahead->taken[hash_u64(ino) % TAKEN_MAX] != ino &&
-                      find_locked(ahead, ino) == NULL;
-        struct entry *entry = is_new ? calloc(1, sizeof *entry) : NULL;
+                      find_locked(ahead, ino) == nullptr;
+        struct entry *entry = is_new ? calloc(1, sizeof *entry) : nullptr;
 
-        if (entry != NULL) {
+        if (entry != nullptr) {
             ahead->has_requested = true;
             entry->size = REQUESTED_SIZE;
             entry->due_ms = clock_mono_ms() + AWAIT_MS;
@@ -346,20 +346,21 @@ static void choose(struct layout_cache *ahead,
 static void keep(struct layout_cache *ahead, ProtobufCBinaryData encoded)
 {
     Gabion__GetLayoutReply *layout =
-        gabion__get_layout_reply__unpack(NULL, encoded.len, encoded.data);
-    bool is_valid = layout != NULL && layout->error == 0 &&
-                    layout->attr != NULL && layout->attr->size <= INT64_MAX &&
-                    layout->end && validate_layout_reply(layout, NULL) == 0;
+        gabion__get_layout_reply__unpack(nullptr, encoded.len, encoded.data);
+    bool is_valid = layout != nullptr && layout->error == 0 &&
+                    layout->attr != nullptr &&
+                    layout->attr->size <= INT64_MAX && layout->end &&
+                    validate_layout_reply(layout, nullptr) == 0;
     LOCK_GUARD(&ahead->lock);
     struct entry *entry =
-        is_valid ? find_requested_locked(ahead, layout->attr->ino) : NULL;
+        is_valid ? find_requested_locked(ahead, layout->attr->ino) : nullptr;
 
-    if (entry != NULL) {
+    if (entry != nullptr) {
         entry->layout = layout;
         entry->size = LAYOUT_SIZE + encoded.len;
         ahead->size = ahead->size - REQUESTED_SIZE + entry->size;
     } else {
-        gabion__get_layout_reply__free_unpacked(layout, NULL);
+        gabion__get_layout_reply__free_unpacked(layout, nullptr);
     }
 }
 
@@ -377,8 +378,8 @@ static int fetch(const struct batch *batch, Gabion__GetLayoutReply **ret_reply)
         struct entry *entry = find_requested_locked(ahead, batch->also[i]);
 
         /* After a failure, the files may be requested again. */
-        (void)(entry != NULL && rc == 0 ? take_locked(ahead, batch->also[i])
-                                        : remove_locked(ahead, entry));
+        (void)(entry != nullptr && rc == 0 ? take_locked(ahead, batch->also[i])
+                                           : remove_locked(ahead, entry));
     }
     shrink_locked(ahead, ahead->config.size_max);
     (void)pthread_cond_broadcast(&ahead->arrived);
@@ -391,7 +392,7 @@ static void run_batch(struct pool_job *job)
     Gabion__GetLayoutReply *reply;
 
     if (batch->request.n_also > 0 && fetch(batch, &reply) == 0) {
-        gabion__get_layout_reply__free_unpacked(reply, NULL);
+        gabion__get_layout_reply__free_unpacked(reply, nullptr);
     }
     free(batch);
 }
@@ -436,7 +437,7 @@ static void start_batches(struct layout_cache *ahead,
     }
     list_candidates(ahead, ino, &near);
     while (near.next < near.n && claim_batch(ahead, true) &&
-           (batch = malloc(sizeof *batch)) != NULL) {
+           (batch = malloc(sizeof *batch)) != nullptr) {
         *batch = (struct batch){ .job.run = run_batch,
                                  .ahead = ahead,
                                  .request = GET_LAYOUT_REQUEST(.ino = ino,
@@ -456,20 +457,20 @@ int layout_cache_get(struct layout_cache *ahead,
                            .request =
                                GET_LAYOUT_REQUEST(.ino = ino, .offset = offset,
                                                   .limit = limit) };
-    Gabion__GetLayoutReply *reply = NULL;
+    Gabion__GetLayoutReply *reply = nullptr;
     struct candidates near;
 
     if (offset == 0) {
         bool is_reordered = ahead->config.note_read(ahead->config.names, ino);
 
         reply = take(ahead, ino);
-        if (reply == NULL) {
+        if (reply == nullptr) {
             list_candidates(ahead, ino, &near);
             choose(ahead, &near, &batch);
         }
         start_batches(ahead, ino, is_reordered);
     }
-    if (reply == NULL) {
+    if (reply == nullptr) {
         inode_stamp stamp = inode_table_now(ahead->config.inodes);
         int rc = fetch(&batch, &reply);
 
@@ -494,7 +495,7 @@ static bool note_rename(struct layout_cache *ahead, uint64_t ino)
         return false;
     }
     ahead->n_paid_renames--;
-    return find_locked(ahead, ino) == NULL &&
+    return find_locked(ahead, ino) == nullptr &&
            ahead->taken[hash_u64(ino) % TAKEN_MAX] != ino;
 }
 
@@ -515,7 +516,7 @@ void layout_cache_prepare_rename(struct layout_cache *ahead, uint64_t ino)
     list_candidates(ahead, ino, &near);
     choose(ahead, &near, &batch);
     if (fetch(&batch, &reply) == 0) {
-        gabion__get_layout_reply__free_unpacked(reply, NULL);
+        gabion__get_layout_reply__free_unpacked(reply, nullptr);
     }
 }
 
@@ -525,13 +526,13 @@ int layout_cache_new(const struct layout_cache_config *config,
     struct layout_cache *ahead = calloc(1, sizeof *ahead);
     int rc;
 
-    if (ahead == NULL) {
+    if (ahead == nullptr) {
         return -ENOMEM;
     }
     ahead->config = *config;
     ahead->credit = LAYOUTS_ALSO_MAX;
     TAILQ_INIT(&ahead->unused);
-    (void)pthread_mutex_init(&ahead->lock, NULL);
+    (void)pthread_mutex_init(&ahead->lock, nullptr);
     clock_cond_init(&ahead->arrived);
     rc = thread_pool_new_resizable("layouts", BATCHES_MAX, &ahead->pool);
     if (rc != 0) {
@@ -545,15 +546,15 @@ int layout_cache_new(const struct layout_cache_config *config,
 
 void layout_cache_stop(struct layout_cache *ahead)
 {
-    if (ahead != NULL) {
+    if (ahead != nullptr) {
         thread_pool_free(ahead->pool);
-        ahead->pool = NULL;
+        ahead->pool = nullptr;
     }
 }
 
 void layout_cache_free(struct layout_cache *ahead)
 {
-    if (ahead == NULL) {
+    if (ahead == nullptr) {
         return;
     }
     shrink_locked(ahead, 0);

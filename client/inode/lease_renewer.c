@@ -142,7 +142,7 @@ static int64_t renew_locked(struct watch *watch)
             begin_term_locked(watch, sent_ms);
         }
     }
-    gabion__renew_shares_reply__free_unpacked(reply, NULL);
+    gabion__renew_shares_reply__free_unpacked(reply, nullptr);
     return MAX(delay_ms, 0);
 }
 
@@ -169,7 +169,7 @@ static bool suspend_locked(struct watch *watch)
 {
     struct lease_renewer *renewer = watch->renewer;
     struct session *session = begin_use_locked(renewer);
-    bool may_idle = session != NULL &&
+    bool may_idle = session != nullptr &&
                     !renewer->config.has_exclusive(renewer->config.context,
                                                    watch->shard); /* L6 */
 
@@ -189,9 +189,9 @@ static int set_state_locked(struct watch *watch, enum state state)
     watch->state = STATE_UNKNOWN;
     watch->until_ms = 1; /* over, but not 0: see lease_renewer_attach() */
     session = begin_use_locked(watch->renewer);
-    rc = session != NULL ? session_set_idle(session, watch->shard, number,
-                                            state == STATE_IDLE)
-                         : -ECANCELED;
+    rc = session != nullptr ? session_set_idle(session, watch->shard, number,
+                                               state == STATE_IDLE)
+                            : -ECANCELED;
     end_use(watch->renewer);
     if (rc == 0 && watch->session == number) {
         watch->state = state;
@@ -218,7 +218,7 @@ void lease_renewer_set_session(struct lease_renewer *renewer,
 {
     LOCK_GUARD(&renewer->lock);
     renewer->session = session;
-    while (session == NULL && renewer->n_users > 0) {
+    while (session == nullptr && renewer->n_users > 0) {
         (void)pthread_cond_wait(&renewer->unused, &renewer->lock);
     }
 }
@@ -321,11 +321,11 @@ int lease_renewer_new(const struct lease_renewer_config *config,
 {
     struct lease_renewer *renewer = calloc(1, sizeof *renewer);
 
-    if (renewer == NULL) {
+    if (renewer == nullptr) {
         return -ENOMEM;
     }
     renewer->config = *config;
-    (void)pthread_mutex_init(&renewer->lock, NULL);
+    (void)pthread_mutex_init(&renewer->lock, nullptr);
     clock_cond_init(&renewer->unused);
     for (uint32_t i = 0; i < SHARDS_MAX; i++) {
         renewer->watches[i] = (struct watch){ .renewer = renewer, .shard = i };
@@ -340,7 +340,7 @@ int lease_renewer_new(const struct lease_renewer_config *config,
 
 void lease_renewer_free(struct lease_renewer *renewer)
 {
-    if (renewer == NULL) {
+    if (renewer == nullptr) {
         return;
     }
     for (size_t i = 0; i < SHARDS_MAX; i++) {

@@ -33,7 +33,7 @@ static bool is_needed(const struct announcer *announcer)
 {
     struct session *session = announcer->session;
 
-    return session != NULL && session_has_feed(session);
+    return session != nullptr && session_has_feed(session);
 }
 
 void announcer_note_change(struct announcer *announcer)
@@ -160,7 +160,7 @@ void announcer_before_change(struct announcer *announcer, uint64_t ino)
     body.ino = &ino;
     body.n_ino = 1;
     if (is_needed(announcer) && take_close(announcer, ino) &&
-        leases_apply(announcer->leases, session_op(&body.base), NULL) != 0) {
+        leases_apply(announcer->leases, session_op(&body.base), nullptr) != 0) {
         report(announcer, &ino, 1, leases_flush(announcer->leases));
     }
 }
@@ -203,7 +203,7 @@ static size_t take_ready(struct announcer *announcer,
     assert(n <= announcer->n_ready && (n == 0) == (announcer->n_ready == 0));
     announcer->n_closed -= n;
     announcer->n_ready -= n;
-    announcer->sending = n > 0 ? ret_inos : NULL;
+    announcer->sending = n > 0 ? ret_inos : nullptr;
     announcer->n_sending = n;
     (void)pthread_cond_broadcast(&announcer->changed);
     return n;
@@ -265,8 +265,8 @@ int announcer_start(struct announcer *announcer,
                     struct leases *leases,
                     struct file_store *files)
 {
-    (void)pthread_mutex_init(&announcer->lock, NULL);
-    (void)pthread_mutex_init(&announcer->flush_lock, NULL);
+    (void)pthread_mutex_init(&announcer->lock, nullptr);
+    (void)pthread_mutex_init(&announcer->flush_lock, nullptr);
     clock_cond_init(&announcer->changed);
     announcer->leases = leases;
     announcer->files = files;
@@ -277,14 +277,14 @@ int announcer_start(struct announcer *announcer,
 
 void announcer_stop(struct announcer *announcer, bool may_flush)
 {
-    if (announcer->session == NULL) {
+    if (announcer->session == nullptr) {
         return;
     }
     worker_stop(&announcer->worker);
     if (may_flush) {
         announcer_flush(announcer);
     }
-    announcer->session = NULL;
+    announcer->session = nullptr;
     free(announcer->closed);
     (void)pthread_cond_destroy(&announcer->changed);
     (void)pthread_mutex_destroy(&announcer->flush_lock);

@@ -43,7 +43,7 @@ size_t lease_ahead_add_credit(struct leases *leases,
 
 void leases_note_rmdir(struct leases *leases)
 {
-    if (leases != NULL) {
+    if (leases != nullptr) {
         (void)lease_ahead_add_credit(leases, LEASE_DIRECTORY, CREDIT_RMDIR);
     }
 }
@@ -73,7 +73,7 @@ static size_t choose(struct leases *leases,
             !lease_is_contended(leases, near[i])) {
             ret_leases[n] =
                 lease_table_begin_take(leases->table, near[i], shard, 0);
-            n += ret_leases[n] != NULL;
+            n += ret_leases[n] != nullptr;
         }
     }
     return n;

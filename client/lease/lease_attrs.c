@@ -59,7 +59,7 @@ static int plan_acl(struct xattr_change *change, bool is_access)
         return -ERR_NEEDS_SHARD;
     }
     if (acl_is_empty(change->value, change->size)) {
-        change->value = NULL;
+        change->value = nullptr;
         return 0;
     }
     if (acl_check(change->value, change->size) != 0 ||
@@ -72,7 +72,7 @@ static int plan_acl(struct xattr_change *change, bool is_access)
             (change->mode & ~0777u) | acl_mode(change->value, change->size);
     }
     if (is_access && acl_is_minimal(change->value, change->size)) {
-        change->value = NULL;
+        change->value = nullptr;
     }
     return 0;
 }
@@ -110,7 +110,7 @@ int lease_change_xattr(struct leases *leases, Gabion__Op op)
     Gabion__Attr attr;
     int rc = -ERR_NEEDS_SHARD;
 
-    if (inode != NULL && lease_own_attr(leases, ino, &attr) == 0 &&
+    if (inode != nullptr && lease_own_attr(leases, ino, &attr) == 0 &&
         inode_list_xattrs(inode, count_name, &change)) {
         change.mode = attr.mode;
         rc = is_set || change.exists ? 0 : -ENODATA;
@@ -133,7 +133,7 @@ int lease_change_xattr(struct leases *leases, Gabion__Op op)
         };
 
         inode_edit_xattr(inode, change.name, change.value,
-                         change.value != NULL ? change.size : 0);
+                         change.value != nullptr ? change.size : 0);
         inode_edit(leases->config.inodes, ino, &edit);
     }
     inode_put(inode);

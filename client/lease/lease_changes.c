@@ -53,7 +53,7 @@ static int link_locked(struct leases *leases,
 static bool knows_flags(const struct leases *leases, uint64_t ino)
 {
     struct inode *inode = inode_find(leases->config.inodes, ino);
-    bool is_covered = inode != NULL && inode_cover(inode) == INODE_COVERED;
+    bool is_covered = inode != nullptr && inode_cover(inode) == INODE_COVERED;
 
     inode_put(inode);
     return is_covered;
@@ -94,8 +94,8 @@ static void end_victim(struct inode_change *victim, int64_t now_ns)
 {
     Gabion__Attr attr;
 
-    if (victim->inode == NULL || !inode_attr(victim->inode, &attr)) {
-        inode_change_end(victim, NULL);
+    if (victim->inode == nullptr || !inode_attr(victim->inode, &attr)) {
+        inode_change_end(victim, nullptr);
         return;
     }
     attr.nlink = S_ISDIR(attr.mode) ? 0 : attr.nlink - 1;
@@ -127,13 +127,13 @@ static int remove_locked(struct leases *leases,
     op.unlink = &body;
     rc = lease_defer(leases, &op, (const uint64_t[]){ parent, victim.ino }, 2);
     if (rc != 0) {
-        inode_change_end(&change, NULL);
+        inode_change_end(&change, nullptr);
         return rc;
     }
     end_victim(&change, op.now_ns);
     (void)name_cache_put(leases->config.names, parent, name, NAME_REMOVED);
     if (body.directory) {
-        name_cache_release(leases->config.names, victim.ino, NULL, NULL);
+        name_cache_release(leases->config.names, victim.ino, nullptr, nullptr);
         lease_table_remove(leases->table, victim.ino);
     }
     lease_count_entry(leases, parent, victim.type, -1, op.now_ns);
@@ -219,7 +219,7 @@ static int rename_locked(struct leases *leases,
 {
     const Gabion__Rename *rename = op.rename;
     Gabion__Rename body = *rename;
-    struct inode_change victim = { .inode = NULL };
+    struct inode_change victim = { .inode = nullptr };
     int64_t now_ns = op.now_ns;
     struct rename_ends ends;
     int rc = find_ends_locked(leases, rename, &ends);
@@ -244,7 +244,7 @@ static int rename_locked(struct leases *leases,
         rc = lease_defer(leases, &op, ends.inos, ends.n_inos);
     }
     if (rc != 0) {
-        inode_change_end(&victim, NULL);
+        inode_change_end(&victim, nullptr);
         (void)name_cache_put(leases->config.names, rename->new_parent,
                              (char *)rename->new_name.data, ends.victim);
         return rc;
@@ -289,7 +289,7 @@ static int await_turn(struct leases *leases, const Gabion__Op *op)
     const ProtobufCBinaryData *name =
         op->body_case == GABION__OP__BODY_UNLINK   ? &op->unlink->name
         : op->body_case == GABION__OP__BODY_RENAME ? &op->rename->name
-                                                   : NULL;
+                                                   : nullptr;
     uint32_t shard;
 
     if (first != 0 && !leases_has(leases, first)) {
@@ -298,7 +298,7 @@ static int await_turn(struct leases *leases, const Gabion__Op *op)
     shard = meta_client_shard(meta, first != 0 ? first : second);
     if (shard != open &&
         ((second != 0 && meta_client_shard(meta, second) == open) ||
-         (name != NULL &&
+         (name != nullptr &&
           leases_find(leases, first, (char *)name->data, &named) == 0 &&
           meta_client_shard(meta, named) == open))) {
         shard = open;

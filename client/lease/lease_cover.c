@@ -87,7 +87,7 @@ void leases_cover_left_behind(struct leases *leases, uint32_t shard)
     while ((wish.ino = next(leases, shard, wish.ino)) != 0) {
         struct file *file = file_find(store, wish.ino);
 
-        if (file != NULL && file_store_has_buffered(store, wish.ino) &&
+        if (file != nullptr && file_store_has_buffered(store, wish.ino) &&
             lease_take_range(leases, &wish, false) != 0) {
             file_set_late(file);
         }

@@ -20,9 +20,9 @@ static int get_default_acl(const struct leases *leases,
                            struct default_acl *ret_acl)
 {
     struct inode *inode = inode_find(leases->config.inodes, directory);
-    int rc = inode != NULL ? inode_xattr(inode, ACL_XATTR_DEFAULT,
-                                         ret_acl->value, &ret_acl->size)
-                           : -EAGAIN;
+    int rc = inode != nullptr ? inode_xattr(inode, ACL_XATTR_DEFAULT,
+                                            ret_acl->value, &ret_acl->size)
+                              : -EAGAIN;
 
     inode_put(inode);
     if (rc == -ENODATA) {
@@ -135,7 +135,7 @@ static int create_named(struct leases *leases,
                          2);
     }
     if (rc != 0) {
-        name_cache_release(leases->config.names, body->ino, NULL, NULL);
+        name_cache_release(leases->config.names, body->ino, nullptr, nullptr);
         (void)name_cache_put(leases->config.names, body->parent, name,
                              NAME_REMOVED);
         (void)inode_disown(leases->config.inodes, body->ino);
@@ -162,12 +162,12 @@ void lease_load_default_acl(const struct leases *leases, uint64_t directory)
     struct inode *inode = inode_find(leases->config.inodes, directory);
     struct default_acl acl;
 
-    if (inode != NULL && inode_info(inode).has_xattrs &&
+    if (inode != nullptr && inode_info(inode).has_xattrs &&
         inode_info(inode).is_owned &&
         inode_xattr(inode, ACL_XATTR_DEFAULT, acl.value, &acl.size) ==
             -EAGAIN) {
         (void)inode_fetch_xattr(inode, leases->config.meta, ACL_XATTR_DEFAULT,
-                                NULL);
+                                nullptr);
     }
     inode_put(inode);
 }

@@ -132,7 +132,7 @@ static void predict_cookie(const struct leases *leases,
         return;
     }
     name_predict_cookie(leases->config.names, parent,
-                        crosses ? NULL : (const char *)name);
+                        crosses ? nullptr : (const char *)name);
 }
 
 static int enqueue(struct leases *leases,
@@ -149,7 +149,7 @@ static int enqueue(struct leases *leases,
     }
     rc = lease_is_in_one_shard(leases, inos, n_inos)
              ? session_defer(leases->config.session, op, inos, n_inos,
-                             UINT64_MAX, NULL)
+                             UINT64_MAX, nullptr)
              : defer_across(leases, op, inos, n_inos);
     if (rc != 0) {
         inode_deferred_done(leases->config.inodes, inos, n_inos);
@@ -232,7 +232,7 @@ int lease_own_attr(const struct leases *leases,
                    Gabion__Attr *ret_attr)
 {
     struct inode *inode = inode_find(leases->config.inodes, ino);
-    bool is_known = inode != NULL && inode_info(inode).is_owned &&
+    bool is_known = inode != nullptr && inode_info(inode).is_owned &&
                     inode_attr(inode, ret_attr);
 
     inode_put(inode);

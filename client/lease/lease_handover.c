@@ -25,7 +25,8 @@ int leases_save(struct leases *leases,
     struct saving saving = { arena, saved };
 
     saved->error_seq = leases_error_seq(leases);
-    return leases != NULL ? lease_table_visit(leases->table, save, &saving) : 0;
+    return leases != nullptr ? lease_table_visit(leases->table, save, &saving)
+                             : 0;
 }
 
 /* Out of memory, the lease stays until the shard recalls it. */
@@ -36,7 +37,7 @@ void leases_load(struct leases *leases, const Gabion__SavedLease *saved)
         meta_client_shard(leases->config.meta, saved->ino), 0);
 
     lease_locks_note_unlock(leases, saved->ino);
-    if (lease != NULL) {
+    if (lease != nullptr) {
         lease->kind = LEASE_UNUSED;
         lease->had_locks = saved->had_locks;
         lease_settle(leases, lease);
@@ -55,7 +56,7 @@ static bool has_own_lease(const Gabion__SavedMount *saved, uint64_t ino)
 
 void leases_load_files(struct leases *leases, const Gabion__SavedMount *saved)
 {
-    for (size_t i = 0; leases != NULL && i < saved->n_file; i++) {
+    for (size_t i = 0; leases != nullptr && i < saved->n_file; i++) {
         const Gabion__SavedFile *file = saved->file[i];
 
         if (file_store_has_promise(leases->config.files, file->ino)) {
@@ -68,7 +69,7 @@ void leases_load_files(struct leases *leases, const Gabion__SavedMount *saved)
 
 void leases_load_error_seq(struct leases *leases, uint64_t error_seq)
 {
-    if (leases != NULL) {
+    if (leases != nullptr) {
         LOCK_GUARD(&leases->lock);
         leases->error_seq = error_seq;
     }

@@ -69,14 +69,14 @@ static bool is_private(const struct leases *leases, uint64_t ino)
 
 void leases_acquire_for_lock(struct leases *leases, uint64_t ino)
 {
-    if (leases != NULL && !lease_is_contended(leases, ino)) {
+    if (leases != nullptr && !lease_is_contended(leases, ino)) {
         (void)leases_acquire_inode(leases, ino);
     }
 }
 
 bool leases_exclude_locks(struct leases *leases, uint64_t ino)
 {
-    return leases != NULL && is_private(leases, ino);
+    return leases != nullptr && is_private(leases, ino);
 }
 
 /* Either this finds the file disowned, or next_exposed() finds it listed. */
@@ -119,7 +119,7 @@ bool leases_end_lock_cover(struct leases *leases, uint64_t ino)
 
 bool leases_has_new_file(const struct leases *leases, int64_t since_ms)
 {
-    return leases != NULL && leases->file_granted_ms > since_ms;
+    return leases != nullptr && leases->file_granted_ms > since_ms;
 }
 
 bool lease_locks_may_cross(struct leases *leases,
@@ -192,14 +192,14 @@ static int take_lease(struct leases *leases,
     struct lease *lease;
     int rc;
 
-    for (size_t i = 0; batch != NULL && i < batch->n; i++) {
+    for (size_t i = 0; batch != nullptr && i < batch->n; i++) {
         if (batch->leases[i]->ino == ino) {
             return request_lease(leases, batch->leases[i]);
         }
     }
     lease = lease_table_begin_take(leases->table, ino, shard,
                                    clock_mono_ms() + LEASE_SETTLE_MS);
-    if (lease == NULL) {
+    if (lease == nullptr) {
         return -EBUSY;
     }
     inode_table_use_term(leases->config.inodes, shard); /* L6 */

@@ -30,7 +30,7 @@ int lease_names_load(struct leases *leases, const struct lease_grant *grant)
 {
     inode_stamp granted = inode_table_now(leases->config.inodes);
     uint64_t ino = grant->attr.ino;
-    struct inode *inode = NULL;
+    struct inode *inode = nullptr;
     int rc =
         grant->attr.size > 0 ? name_fetch_leased(leases->config.names, ino) : 0;
 
@@ -48,7 +48,7 @@ int lease_names_load(struct leases *leases, const struct lease_grant *grant)
     if (rc == 0) {
         inode_own(inode, &grant->attr, false);
     } else {
-        name_cache_release(leases->config.names, ino, NULL, NULL);
+        name_cache_release(leases->config.names, ino, nullptr, nullptr);
     }
     (void)pthread_mutex_unlock(&leases->change_lock);
     inode_put(inode);

@@ -67,7 +67,7 @@ static struct lease_history *find_locked(struct leases *leases,
                                          uint64_t ino,
                                          bool adds)
 {
-    struct lease_history *oldest = NULL;
+    struct lease_history *oldest = nullptr;
 
     for (uint64_t i = 0; i < HISTORY_WAYS; i++) {
         struct lease_history *seen =
@@ -76,12 +76,13 @@ static struct lease_history *find_locked(struct leases *leases,
         if (seen->ino == ino) {
             return seen;
         }
-        if (oldest == NULL || relevant_until(seen) < relevant_until(oldest)) {
+        if (oldest == nullptr ||
+            relevant_until(seen) < relevant_until(oldest)) {
             oldest = seen;
         }
     }
     if (!adds) {
-        return NULL;
+        return nullptr;
     }
     *oldest = (struct lease_history){ .ino = ino };
     return oldest;
@@ -104,7 +105,7 @@ static enum contention get_contention(struct leases *leases,
 
     if (leases->is_stopping) {
         contention = SKIPPED;
-    } else if (seen != NULL && clock_mono_ms() < seen->contended_until_ms) {
+    } else if (seen != nullptr && clock_mono_ms() < seen->contended_until_ms) {
         contention = seen->n_skipped < seen->n_skips ? SKIPPED : IN_TURNS;
         seen->n_skipped += counts && contention == SKIPPED;
     }
@@ -153,7 +154,7 @@ static bool expects_writes_under_locks(struct leases *leases, uint64_t ino)
     const struct lease_history *seen =
         find_locked(leases, LOCKS_OF(ino), false);
 
-    return seen != NULL && seen->was_written &&
+    return seen != nullptr && seen->was_written &&
            clock_mono_ms() < seen->contended_until_ms;
 }
 
@@ -247,7 +248,7 @@ static bool take_directory(struct leases *leases,
 /* A turn must not begin before the program is ready for its next change. */
 void leases_note_change(struct leases *leases, uint64_t directory)
 {
-    if (leases != NULL &&
+    if (leases != nullptr &&
         get_contention(leases, directory, true) == UNCONTENDED &&
         extend_run(leases, directory) >=
             (directory == leases->config.root ? RUN_ROOT : RUN_MIN)) {
@@ -280,7 +281,7 @@ void leases_note_new(struct leases *leases, uint64_t directory)
                                      .kind = LEASE_DIRECTORY,
                                      .is_alone = true };
 
-    if (leases != NULL) {
+    if (leases != nullptr) {
         (void)take(leases, &wish, get_contention(leases, directory, false));
     }
 }
@@ -289,7 +290,7 @@ void leases_note_new(struct leases *leases, uint64_t directory)
 
 bool leases_cover_files(const struct leases *leases)
 {
-    return leases != NULL && !leases->config.is_for_writes_only;
+    return leases != nullptr && !leases->config.is_for_writes_only;
 }
 
 void lease_note_file_change(struct leases *leases, uint64_t ino)
@@ -353,11 +354,11 @@ void leases_acquire_locks(struct leases *leases,
 
 void leases_note_read(struct leases *leases, uint64_t ino)
 {
-    if (leases != NULL) {
+    if (leases != nullptr) {
         LOCK_GUARD(&leases->lock);
         struct lease_history *seen = find_locked(leases, ino, false);
 
-        if (seen != NULL) {
+        if (seen != nullptr) {
             seen->read_until_ms = clock_mono_ms() + READING_MS;
         }
     }
@@ -371,7 +372,7 @@ static size_t count_ranges(struct leases *leases, uint64_t ino)
 
 bool leases_is_divided(struct leases *leases, uint64_t ino)
 {
-    if (leases == NULL) {
+    if (leases == nullptr) {
         return false;
     }
     if (count_ranges(leases, ino) > 0) {
@@ -389,7 +390,7 @@ static bool may_divide(struct leases *leases, uint64_t ino)
     const struct lease_history *seen = find_locked(leases, ino, false);
 
     return n_ranges + 1 < LEASE_RANGES_MAX &&
-           (seen == NULL || clock_mono_ms() >= seen->read_until_ms);
+           (seen == nullptr || clock_mono_ms() >= seen->read_until_ms);
 }
 
 /* A mount that seems to be alone with the file leases all of it. */

@@ -78,7 +78,7 @@ static int stop_using(struct leases *leases, const struct lease_batch *batch)
         struct lease *lease = batch->leases[i];
 
         lease_note_turn(leases, lease);
-        rc = config->recalled != NULL
+        rc = config->recalled != nullptr
                  ? config->recalled(config->context, lease->ino)
                  : 0;
         lease->has_locks = lease->has_locks && rc != 0;
@@ -159,7 +159,7 @@ static bool passes_locks(const struct lease_batch *batch)
 static bool is_untouched(const struct lease_batch *batch)
 {
     for (size_t i = 0; i < batch->n; i++) {
-        if (batch->leases[i]->grant == NULL) {
+        if (batch->leases[i]->grant == nullptr) {
             return false;
         }
     }
@@ -187,7 +187,7 @@ static int flush_work(struct leases *leases, const struct lease_batch *batch)
 /* `reply` may be NULL. */
 static bool has_shared_lease(const Gabion__AttrReply *reply, uint64_t ino)
 {
-    for (size_t i = 0; reply != NULL && i <= reply->n_also; i++) {
+    for (size_t i = 0; reply != nullptr && i <= reply->n_also; i++) {
         const Gabion__Attr *attr = i == 0 ? reply->attr : reply->also[i - 1];
 
         if (attr->ino == ino) {
@@ -205,7 +205,7 @@ static void cover_names(struct leases *leases, const struct lease_batch *batch)
 {
     struct inode_table *inodes = leases->config.inodes;
     inode_stamp stamp = inode_table_now(inodes);
-    Gabion__AttrReply *reply = NULL;
+    Gabion__AttrReply *reply = nullptr;
     uint64_t inos[LEASE_BATCH_MAX];
     size_t n_uncovered = 0;
     size_t n = 0;
@@ -216,7 +216,7 @@ static void cover_names(struct leases *leases, const struct lease_batch *batch)
         if (!inode_has_exported_names(inodes, lease->ino)) {
             continue;
         }
-        if (lease->kind == LEASE_DIRECTORY || lease->grant != NULL) {
+        if (lease->kind == LEASE_DIRECTORY || lease->grant != nullptr) {
             inos[n++] = lease->ino;
         } else if (lease->kind == LEASE_UNUSED) {
             inode_await_names(inodes, lease->ino);
@@ -225,7 +225,7 @@ static void cover_names(struct leases *leases, const struct lease_batch *batch)
     SORT(inos, n, by_u64);
     if (n > 0 && meta_client_get_attrs(leases->config.meta, inos[0], inos + 1,
                                        n - 1, &reply) != 0) {
-        reply = NULL;
+        reply = nullptr;
     }
     for (size_t i = 0; i < n; i++) {
         if (!has_shared_lease(reply, inos[i]) ||
@@ -234,7 +234,7 @@ static void cover_names(struct leases *leases, const struct lease_batch *batch)
             inos[n_uncovered++] = inos[i];
         }
     }
-    gabion__attr_reply__free_unpacked(reply, NULL);
+    gabion__attr_reply__free_unpacked(reply, nullptr);
     for (size_t i = 0; i < n_uncovered; i++) {
         inode_await_names(inodes, inos[i]);
     }
@@ -269,8 +269,8 @@ static int release(struct leases *leases, const struct lease_batch *batch)
 
         inode_put(lease->inode);
         free(lease->grant);
-        lease->inode = NULL;
-        lease->grant = NULL;
+        lease->inode = nullptr;
+        lease->grant = nullptr;
         lease_settle(leases, lease);
     }
     return rc;
@@ -280,7 +280,7 @@ void leases_release_locks(struct leases *leases, uint64_t ino, bool is_urgent)
 {
     struct lease *lease = lease_table_begin_return(leases->table, ino);
 
-    if (lease != NULL) {
+    if (lease != nullptr) {
         bool is_given =
             is_urgent && file_store_hand_over(leases->config.files, 0) == 0 &&
             give(leases, &ino, 1, GABION__LEASE_KINDS__LEASES_OF_LOCKS) == 0;
@@ -298,9 +298,9 @@ void leases_release_ranges(struct leases *leases, uint64_t ino)
 {
     struct lease *lease = leases_has_ranges(leases, ino)
                               ? lease_table_begin_return(leases->table, ino)
-                              : NULL;
+                              : nullptr;
 
-    if (lease == NULL) {
+    if (lease == nullptr) {
         return;
     }
     if (lease->kind == LEASE_RANGES && !lease->had_locks &&
@@ -354,7 +354,7 @@ void leases_recall(struct leases *leases,
                    uint64_t ino,
                    uint32_t turn_ms)
 {
-    if (leases != NULL) {
+    if (leases != nullptr) {
         lease_table_recall(leases->table, ino, shard, turn_ms);
         wake_returner(leases, shard);
     }
@@ -372,7 +372,7 @@ void lease_settle(struct leases *leases, struct lease *lease)
 
 bool leases_any_from(struct leases *leases, uint32_t shard)
 {
-    return leases != NULL && lease_table_count(leases->table, shard) > 0;
+    return leases != nullptr && lease_table_count(leases->table, shard) > 0;
 }
 
 /* ----------------------------------------------------------------- trimming */

@@ -133,13 +133,13 @@ static struct entry *get_locked(struct lease_table *table,
     struct entry *entry = find_locked(table, ino);
 
     assert(shard < SHARDS_MAX);
-    if (entry != NULL) {
+    if (entry != nullptr) {
         assert(table->n_entries[entry->shard] > 0);
         table->n_entries[entry->shard]--; /* the inode may have moved */
     } else {
         entry = calloc(1, sizeof *entry);
-        if (entry == NULL) {
-            return NULL;
+        if (entry == nullptr) {
+            return nullptr;
         }
         entry->lease.ino = ino;
         hash_table_insert(&table->entries, &entry->link, hash_u64(ino));
@@ -152,11 +152,11 @@ static struct entry *get_locked(struct lease_table *table,
 
 static void append(struct entry *entry, struct entry_list *list)
 {
-    if (entry->list != NULL) {
+    if (entry->list != nullptr) {
         TAILQ_REMOVE(entry->list, entry, in_list);
     }
     entry->list = list;
-    if (list != NULL) {
+    if (list != nullptr) {
         TAILQ_INSERT_TAIL(list, entry, in_list);
     }
 }
@@ -166,7 +166,7 @@ static void move_locked(struct lease_table *table,
                         struct entry *entry,
                         enum state state)
 {
-    struct entry_list *list = NULL;
+    struct entry_list *list = nullptr;
 
     state_move(&machine, &entry->state, state);
     if (state == RECALLED) {
@@ -177,7 +177,7 @@ static void move_locked(struct lease_table *table,
     }
     append(entry, list);
     if (state == NONE) {
-        assert(entry->lease.inode == NULL && entry->lease.grant == NULL);
+        assert(entry->lease.inode == nullptr && entry->lease.grant == nullptr);
         ledger_erase(table->ledger,
                      LEDGER_KEY(LEDGER_LEASES, entry->lease.ino, 0));
         hash_table_remove(&table->entries, &entry->link);
@@ -221,10 +221,11 @@ static bool can_take_locked(const struct lease_table *table,
 {
     const struct entry *entry = find_locked(table, ino);
 
-    return entry == NULL || (deadline_ms != 0 &&
-                             (entry->state == HELD ||
-                              (entry->state == RECALLED &&
-                               clock_mono_ms() < turn_end_ms(table, entry))));
+    return entry == nullptr ||
+           (deadline_ms != 0 &&
+            (entry->state == HELD ||
+             (entry->state == RECALLED &&
+              clock_mono_ms() < turn_end_ms(table, entry))));
 }
 
 static bool await_locked(struct lease_table *table,
@@ -246,7 +247,7 @@ bool lease_table_await_return(struct lease_table *table,
 {
     LOCK_GUARD(&table->lock);
     return !await_locked(table, ino, deadline_ms) ||
-           find_locked(table, ino) != NULL;
+           find_locked(table, ino) != nullptr;
 }
 
 struct lease *lease_table_begin_take(struct lease_table *table,
@@ -254,17 +255,17 @@ struct lease *lease_table_begin_take(struct lease_table *table,
                                      uint32_t shard,
                                      int64_t deadline_ms)
 {
-    struct entry *entry = NULL;
+    struct entry *entry = nullptr;
 
     LOCK_GUARD(&table->lock);
     if (await_locked(table, ino, deadline_ms)) {
         entry = get_locked(table, ino, shard);
     }
-    if (entry != NULL) {
+    if (entry != nullptr) {
         move_locked(table, entry, TAKING);
         entry->used_ms = clock_mono_ms();
     }
-    return entry != NULL ? &entry->lease : NULL;
+    return entry != nullptr ? &entry->lease : nullptr;
 }
 
 struct lease *lease_table_begin_return(struct lease_table *table, uint64_t ino)
@@ -272,14 +273,14 @@ struct lease *lease_table_begin_return(struct lease_table *table, uint64_t ino)
     struct entry *entry;
 
     LOCK_GUARD(&table->lock);
-    while ((entry = find_locked(table, ino)) != NULL &&
+    while ((entry = find_locked(table, ino)) != nullptr &&
            state_is_in(entry->state, BUSY)) {
         (void)pthread_cond_wait(&table->settled, &table->lock);
     }
-    if (entry != NULL) {
+    if (entry != nullptr) {
         move_locked(table, entry, RETURNING);
     }
-    return entry != NULL ? &entry->lease : NULL;
+    return entry != nullptr ? &entry->lease : nullptr;
 }
 
 bool lease_table_is_returning(struct lease_table *table, uint64_t ino)
@@ -287,7 +288,7 @@ bool lease_table_is_returning(struct lease_table *table, uint64_t ino)
     LOCK_GUARD(&table->lock);
     const struct entry *entry = find_locked(table, ino);
 
-    return entry != NULL && entry->state == RETURNING;
+    return entry != nullptr && entry->state == RETURNING;
 }
 
 bool lease_table_settle(struct lease_table *table,
@@ -318,7 +319,7 @@ void lease_table_add(struct lease_table *table, uint64_t ino, uint32_t shard)
     LOCK_GUARD(&table->lock);
     struct entry *entry = get_locked(table, ino, shard);
 
-    if (entry != NULL && entry->state == NONE) {
+    if (entry != nullptr && entry->state == NONE) {
         entry->lease.kind = LEASE_DIRECTORY;
         entry->is_new = true;
         touch_locked(table, entry);
@@ -331,7 +332,7 @@ void lease_table_remove(struct lease_table *table, uint64_t ino)
     LOCK_GUARD(&table->lock);
     struct entry *entry = find_locked(table, ino);
 
-    if (entry != NULL && entry->list == &table->directories) {
+    if (entry != nullptr && entry->list == &table->directories) {
         move_locked(table, entry, NONE);
     }
 }
@@ -342,9 +343,9 @@ bool lease_table_use(struct lease_table *table, uint64_t ino, bool is_change)
     bool is_first = false;
     LOCK_GUARD(&table->lock);
     struct entry *entry =
-        is_change || ino != table->root ? find_locked(table, ino) : NULL;
+        is_change || ino != table->root ? find_locked(table, ino) : nullptr;
 
-    if (entry != NULL && state_is_in(entry->state, SETTLED)) {
+    if (entry != nullptr && state_is_in(entry->state, SETTLED)) {
         touch_locked(table, entry);
         append(entry, entry->list);
         is_first = is_change && entry->lease.n_changes++ == 0 &&
@@ -361,7 +362,7 @@ void lease_table_recall(struct lease_table *table,
     LOCK_GUARD(&table->lock);
     struct entry *entry = get_locked(table, ino, shard);
 
-    if (entry != NULL) {
+    if (entry != nullptr) {
         entry->turn_ms = MAX(turn_ms, 1);
         if (entry->state == NONE || entry->state == HELD) {
             move_locked(table, entry, RECALLED);
@@ -409,7 +410,7 @@ bool lease_table_end_ranges(struct lease_table *table,
 /* `entry` may be NULL, also below. */
 static size_t count_ranges(const struct entry *entry, uint64_t session)
 {
-    return entry != NULL && entry->session == session ? entry->n_ranges : 0;
+    return entry != nullptr && entry->session == session ? entry->n_ranges : 0;
 }
 
 static bool covers(const struct entry *entry,
@@ -462,7 +463,7 @@ void lease_table_end_write(struct lease_table *table, uint64_t ino)
     LOCK_GUARD(&table->lock);
     struct entry *entry = find_locked(table, ino);
 
-    if (entry != NULL && entry->n_writes > 0 && --entry->n_writes == 0 &&
+    if (entry != nullptr && entry->n_writes > 0 && --entry->n_writes == 0 &&
         entry->state == RETURNING) {
         (void)pthread_cond_broadcast(&table->settled);
     }
@@ -493,7 +494,7 @@ static void collect_unused_locked(struct lease_table *table,
     struct entry *next = TAILQ_FIRST(list);
 
     for (unsigned i = 0;
-         i < SCAN_MAX && batch->n < LEASE_BATCH_MAX && next != NULL &&
+         i < SCAN_MAX && batch->n < LEASE_BATCH_MAX && next != nullptr &&
          next->used_ms <= MAX(until_ms, new_until_ms);
          i++) {
         struct entry *entry = next;
@@ -521,7 +522,7 @@ int64_t lease_table_collect_recalled(struct lease_table *table,
     ret_batch->n = 0;
     LOCK_GUARD(&table->lock);
     next = TAILQ_FIRST(&table->recalled[shard]);
-    while (next != NULL) {
+    while (next != nullptr) {
         struct entry *entry = next;
 
         next = TAILQ_NEXT(entry, in_list);
@@ -557,7 +558,7 @@ static bool begin_batch_locked(struct lease_table *table,
                                int64_t until_ms,
                                struct lease_batch *batch)
 {
-    if (batch->n > 0 || first == NULL || first->state != HELD ||
+    if (batch->n > 0 || first == nullptr || first->state != HELD ||
         first->used_ms > until_ms) {
         return false;
     }
@@ -624,7 +625,7 @@ int lease_table_new(uint64_t root,
 {
     struct lease_table *table = calloc(1, sizeof *table);
 
-    if (table == NULL) {
+    if (table == nullptr) {
         return -ENOMEM;
     }
     table->root = root;
@@ -634,7 +635,7 @@ int lease_table_new(uint64_t root,
     for (size_t i = 0; i < SHARDS_MAX; i++) {
         TAILQ_INIT(&table->recalled[i]);
     }
-    (void)pthread_mutex_init(&table->lock, NULL);
+    (void)pthread_mutex_init(&table->lock, nullptr);
     clock_cond_init(&table->settled);
     *ret_table = table;
     return 0;
@@ -642,7 +643,7 @@ int lease_table_new(uint64_t root,
 
 void lease_table_free(struct lease_table *table)
 {
-    if (table == NULL) {
+    if (table == nullptr) {
         return;
     }
     HASH_TABLE_FOR_EACH (link, &table->entries) {

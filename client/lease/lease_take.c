@@ -25,7 +25,7 @@ static void revalidate(const struct leases *leases, const Gabion__Attr *attr)
 {
     struct file *file = file_find(leases->config.files, attr->ino);
 
-    if (file != NULL) {
+    if (file != nullptr) {
         file_set_policy(file, attr->policy);
         file_meta_revalidate(file, attr);
         file_put(file);
@@ -37,7 +37,7 @@ static int own_file(struct leases *leases,
                     struct lease *lease,
                     const struct lease_grant *grant)
 {
-    int rc = lease->inode == NULL
+    int rc = lease->inode == nullptr
                  ? inode_get(leases->config.inodes, lease->ino, &lease->inode)
                  : 0;
 
@@ -73,7 +73,7 @@ static int accept_grant(struct leases *leases,
     }
     if (wish->kind == LEASE_DIRECTORY && lease->ino != wish->ino) {
         lease->grant = malloc(sizeof *lease->grant);
-        if (lease->grant != NULL) {
+        if (lease->grant != nullptr) {
             *lease->grant = *grant;
         }
         return 0;
@@ -110,10 +110,11 @@ static bool is_granted(const Gabion__SubmitReply *reply,
                        uint64_t ino,
                        struct lease_grant *grant)
 {
-    const Gabion__OpResult *result =
-        reply != NULL && index < reply->n_result ? reply->result[index] : NULL;
+    const Gabion__OpResult *result = reply != nullptr && index < reply->n_result
+                                         ? reply->result[index]
+                                         : nullptr;
 
-    if (result == NULL || result->error != 0 || result->n_attr == 0 ||
+    if (result == nullptr || result->error != 0 || result->n_attr == 0 ||
         result->attr[0]->ino != ino) {
         return false;
     }
@@ -157,7 +158,8 @@ static int request_lease(struct leases *leases,
                          struct lease *lease)
 {
     struct request *request = malloc(sizeof *request);
-    int rc = request != NULL ? leases_flush_inode(leases, wish->ino) : -ENOMEM;
+    int rc =
+        request != nullptr ? leases_flush_inode(leases, wish->ino) : -ENOMEM;
 
     if (rc == 0) {
         request->leases[0] = lease;
@@ -195,7 +197,7 @@ static int request_range(struct leases *leases,
                               &result);
     attr = session_result_attr(&result, wish->ino);
     inode_change_end(&change, attr);
-    if (rc == 0 && (attr == NULL || result.op->length < granted.end)) {
+    if (rc == 0 && (attr == nullptr || result.op->length < granted.end)) {
         rc = -EPROTO;
     }
     if (rc == 0) {
@@ -204,7 +206,7 @@ static int request_range(struct leases *leases,
         lease->is_brief = wish->is_brief;
         rc = lease_table_add_range(leases->table, lease, op.session, granted);
     }
-    if (rc != -EBUSY && lease->inode == NULL) {
+    if (rc != -EBUSY && lease->inode == nullptr) {
         lease->kind = LEASE_RANGES;
     }
     session_result_clear(&result);
@@ -238,12 +240,13 @@ static int try_take(struct leases *leases, const struct lease_wish *wish)
         leases->table, wish->ino, shard, clock_mono_ms() + LEASE_SETTLE_MS);
     int rc = 0;
 
-    if (lease == NULL) {
+    if (lease == nullptr) {
         return -ETIMEDOUT;
     }
     inode_table_use_term(leases->config.inodes, shard); /* L6 */
     if (!is_ready(leases, wish)) {
-        rc = lease->grant != NULL && lease_grant_is_valid(leases, lease->grant)
+        rc = lease->grant != nullptr &&
+                     lease_grant_is_valid(leases, lease->grant)
                  ? accept_grant(leases, wish, lease, lease->grant)
                  : request_lease(leases, wish, lease);
     }
@@ -256,7 +259,7 @@ static int try_take(struct leases *leases, const struct lease_wish *wish)
             lease);
     }
     free(lease->grant);
-    lease->grant = NULL;
+    lease->grant = nullptr;
     lease_settle(leases, lease);
     return rc;
 }
@@ -266,9 +269,10 @@ static int await_turn(struct leases *leases, const struct lease_wish *wish)
 {
     Gabion__ByteSet bytes = byte_set_encode(wish->bytes);
 
-    return CALL_GET_ATTR(meta_to_inode(leases->config.meta, wish->ino), NULL,
+    return CALL_GET_ATTR(meta_to_inode(leases->config.meta, wish->ino), nullptr,
                          .ino = wish->ino, .awaits_turn = true,
-                         .awaited = wish->kind == LEASE_RANGES ? &bytes : NULL);
+                         .awaited =
+                             wish->kind == LEASE_RANGES ? &bytes : nullptr);
 }
 
 /* Errors: those of await_turn() and try_take() */
@@ -304,10 +308,10 @@ int lease_take_range(struct leases *leases,
     struct lease *lease =
         rc == 0 ? lease_table_begin_take(leases->table, wish->ino, shard,
                                          clock_mono_ms() + LEASE_SETTLE_MS)
-                : NULL;
+                : nullptr;
 
     assert(wish->kind == LEASE_RANGES && byte_set_is_valid(wish->bytes));
-    if (lease == NULL) {
+    if (lease == nullptr) {
         return rc == 0 || rc == -EBUSY ? -EAGAIN : rc;
     }
     inode_table_use_term(leases->config.inodes, shard); /* L6 */

@@ -127,7 +127,7 @@ static int64_t write_back(void *context)
 
 void leases_op_deferred(struct leases *leases, size_t n_queued)
 {
-    if (leases != NULL) {
+    if (leases != nullptr) {
         worker_wake_in(&leases->writeback,
                        n_queued % OPS_MANY == 0 ? 0 : TICK_MS);
         lease_trim_schedule(leases); /* the op may have added a name */

@@ -23,8 +23,9 @@ static uint64_t valid_session(const struct leases *leases)
 
 bool leases_has_ranges(struct leases *leases, uint64_t ino)
 {
-    return leases != NULL && lease_table_count_ranges(
-                                 leases->table, ino, valid_session(leases)) > 0;
+    return leases != nullptr &&
+           lease_table_count_ranges(leases->table, ino, valid_session(leases)) >
+               0;
 }
 
 /* A write to a small file may have to read its layout, which would recall the
@@ -34,7 +35,7 @@ static struct byte_set predict(struct leases *leases,
 {
     struct byte_set bytes;
 
-    if (write->pattern == NULL) {
+    if (write->pattern == nullptr) {
         return BYTE_SET_ALL;
     }
     LOCK_GUARD(&leases->lock);
@@ -68,7 +69,7 @@ int leases_begin_write(struct leases *leases, struct leased_write *write)
 
     assert(byte_set_is_valid(write->bytes));
     write->cover = WRITE_UNLEASED;
-    if (leases == NULL) {
+    if (leases == nullptr) {
         return 0;
     }
     wanted = predict(leases, write);
@@ -97,7 +98,7 @@ bool leases_may_buffer(struct leases *leases, const struct leased_write *write)
 {
     uint64_t ino = inode_number(write->inode);
 
-    return leases != NULL &&
+    return leases != nullptr &&
            (inode_info(write->inode).is_owned ||
             lease_table_covers(leases->table, ino, valid_session(leases),
                                write->bytes));

@@ -93,7 +93,7 @@ static int keep_promises(struct leases *leases, uint32_t shard)
 
 int leases_keep_promises(struct leases *leases)
 {
-    uint32_t shard = leases != NULL
+    uint32_t shard = leases != nullptr
                          ? session_order_get(leases->config.session).shard
                          : SESSION_NO_SHARD;
 
@@ -108,8 +108,9 @@ int leases_keep_promises(struct leases *leases)
  * without a lease. Such data may turn into a deferred op meanwhile. */
 static bool has_unflushed(struct leases *leases)
 {
-    return leases != NULL && (file_store_has_closed(leases->config.files) ||
-                              session_n_deferred(leases->config.session) > 0);
+    return leases != nullptr &&
+           (file_store_has_closed(leases->config.files) ||
+            session_n_deferred(leases->config.session) > 0);
 }
 
 int leases_flush(struct leases *leases)
@@ -122,7 +123,7 @@ static bool may_have_data(const struct leases *leases, uint64_t ino)
     struct inode *inode = inode_find(leases->config.inodes, ino);
     Gabion__Attr attr;
     bool may_have =
-        inode == NULL || !inode_attr(inode, &attr) || attr.allocated > 0;
+        inode == nullptr || !inode_attr(inode, &attr) || attr.allocated > 0;
 
     inode_put(inode);
     return may_have;
@@ -132,7 +133,7 @@ int leases_flush_to_destroy(struct leases *leases, uint64_t victim)
 {
     int rc = leases_flush(leases);
 
-    if (rc != 0 || leases == NULL || !may_have_data(leases, victim)) {
+    if (rc != 0 || leases == nullptr || !may_have_data(leases, victim)) {
         return rc;
     }
     for (uint32_t i = 0;
@@ -146,7 +147,7 @@ int leases_flush_to_destroy(struct leases *leases, uint64_t victim)
 
 uint64_t leases_error_seq(struct leases *leases)
 {
-    if (leases == NULL) {
+    if (leases == nullptr) {
         return 0;
     }
     LOCK_GUARD(&leases->lock);
@@ -158,10 +159,10 @@ int leases_sync(struct leases *leases, uint64_t *seq)
     int rc = has_unflushed(leases) ? leases_flush_shard(leases, UINT32_MAX) : 0;
     uint64_t n_lost;
 
-    if (rc != 0 || leases == NULL) {
+    if (rc != 0 || leases == nullptr) {
         return rc;
     }
-    if (seq == NULL) {
+    if (seq == nullptr) {
         return file_store_refusal(leases->config.files);
     }
     n_lost = session_n_lost(leases->config.session);
@@ -181,7 +182,8 @@ int leases_flush_inode(struct leases *leases, uint64_t ino)
     uint32_t shard;
     int rc;
 
-    if (leases == NULL || !session_has_deferred(leases->config.session, ino)) {
+    if (leases == nullptr ||
+        !session_has_deferred(leases->config.session, ino)) {
         return 0;
     }
     shard = meta_client_shard(leases->config.meta, ino);
@@ -203,7 +205,7 @@ void leases_await_disowned(const struct leases *leases, uint32_t shard)
 
 bool leases_are_valid(const struct leases *leases)
 {
-    return leases != NULL &&
+    return leases != nullptr &&
            inode_table_ownership_is_valid(leases->config.inodes);
 }
 
@@ -226,7 +228,7 @@ int leases_find(struct leases *leases,
 
 void leases_note_use(struct leases *leases, uint64_t ino, bool is_change)
 {
-    if (leases != NULL) {
+    if (leases != nullptr) {
         (void)lease_table_use(leases->table, ino, is_change);
     }
 }
@@ -250,7 +252,7 @@ bool lease_is_same_shard(const struct leases *leases, uint64_t a, uint64_t b)
 
 void leases_note_removed(struct leases *leases, uint64_t directory)
 {
-    if (leases != NULL) {
+    if (leases != nullptr) {
         LOCK_GUARD(&leases->change_lock);
         leases_forget_locked(leases, directory);
         lease_table_remove(leases->table, directory);
@@ -268,7 +270,7 @@ void leases_note_name(struct leases *leases,
     const struct name_target what = { .ino = ino, .type = type & S_IFMT };
     bool is_leased;
 
-    if (leases == NULL) {
+    if (leases == nullptr) {
         return;
     }
     LOCK_GUARD(&leases->change_lock);
@@ -286,7 +288,7 @@ void leases_note_name(struct leases *leases,
 
 void leases_invalidate(struct leases *leases, uint64_t directory, uint64_t ino)
 {
-    if (leases != NULL) {
+    if (leases != nullptr) {
         LOCK_GUARD(&leases->change_lock);
         leases_forget_locked(leases, directory);
         leases_uncover(leases, ino);
@@ -299,7 +301,7 @@ int leases_expose(struct leases *leases, uint64_t ino, uint64_t directory)
     struct inode_info info;
     int rc;
 
-    if (leases == NULL || leases_has(leases, ino)) {
+    if (leases == nullptr || leases_has(leases, ino)) {
         return 0;
     }
     /* The directory's lease can end before the shard has made the change. An
@@ -316,7 +318,7 @@ int leases_expose(struct leases *leases, uint64_t ino, uint64_t directory)
     leases_await_disowned(leases, shard);
     rc = file_store_commit_closed(leases->config.files, ino);
     if (rc == 0) {
-        rc = lease_locks_secure(leases, shard, NULL); /* L8 */
+        rc = lease_locks_secure(leases, shard, nullptr); /* L8 */
     }
     if (rc == 0 && !leases_has_ranges(leases, ino) &&
         file_store_has_buffered(leases->config.files, ino)) {
@@ -330,7 +332,7 @@ int leases_expose(struct leases *leases, uint64_t ino, uint64_t directory)
 
 uint64_t lease_op_subject(const Gabion__Op *op, uint64_t *directory)
 {
-    if (op_entry_name(op) != NULL && !op_has(op, OP_UNCACHED)) {
+    if (op_entry_name(op) != nullptr && !op_has(op, OP_UNCACHED)) {
         *directory = op_home(op);
         return op_other_inode(op);
     }
@@ -385,7 +387,7 @@ void leases_op_rejected(struct leases *leases, const Gabion__Op *op, int rc)
 
 void leases_session_lost(struct leases *leases)
 {
-    if (leases == NULL) {
+    if (leases == nullptr) {
         return;
     }
     LOCK_GUARD(&leases->change_lock);
@@ -400,15 +402,15 @@ int leases_new(const struct leases_config *config, struct leases **ret_leases)
     struct leases *leases = calloc(1, sizeof *leases);
     int rc;
 
-    if (leases == NULL) {
+    if (leases == nullptr) {
         return -ENOMEM;
     }
     leases->config = *config;
-    (void)pthread_mutex_init(&leases->lock, NULL);
+    (void)pthread_mutex_init(&leases->lock, nullptr);
     clock_cond_init(&leases->flush_state.done);
-    (void)pthread_mutex_init(&leases->change_lock, NULL);
-    (void)pthread_mutex_init(&leases->uncovered.lock, NULL);
-    (void)pthread_mutex_init(&leases->covered.lock, NULL);
+    (void)pthread_mutex_init(&leases->change_lock, nullptr);
+    (void)pthread_mutex_init(&leases->uncovered.lock, nullptr);
+    (void)pthread_mutex_init(&leases->covered.lock, nullptr);
     rc = lease_table_new(config->root, config->ledger, &leases->table);
     if (rc == 0) {
         rc = worker_start(&leases->trimmer, "lease-trim", lease_trim_step,
@@ -439,7 +441,7 @@ static void each_worker(struct leases *leases,
 
 void leases_stop(struct leases *leases)
 {
-    if (leases == NULL) {
+    if (leases == nullptr) {
         return;
     }
     (void)pthread_mutex_lock(&leases->lock);
@@ -453,7 +455,7 @@ void leases_stop(struct leases *leases)
 
 void leases_free(struct leases *leases)
 {
-    if (leases != NULL) {
+    if (leases != nullptr) {
         lease_table_free(leases->table);
         free(leases->covered.inos);
         (void)pthread_mutex_destroy(&leases->covered.lock);

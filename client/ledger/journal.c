@@ -82,11 +82,11 @@ static int take_file(struct journal *journal,
 
 static void close_segment_locked(struct journal *journal)
 {
-    if (journal->segment != NULL) {
+    if (journal->segment != nullptr) {
         spool_hold(journal->segment, journal->floor - 1);
         spool_release(journal->segment);
         spool_release(journal->segment);
-        journal->segment = NULL;
+        journal->segment = nullptr;
     }
 }
 
@@ -150,7 +150,7 @@ static int open_segment_locked(struct journal *journal)
 
 static bool has_room_locked(const struct journal *journal, size_t size)
 {
-    return journal->segment != NULL &&
+    return journal->segment != nullptr &&
            journal->segment->size - journal->end >= size;
 }
 
@@ -230,12 +230,12 @@ static void put_session(struct journal *journal,
     LOCK_GUARD(&journal->lock);
     uint8_t *copy = realloc(journal->session, value.len + 1);
 
-    if (copy == NULL) {
+    if (copy == nullptr) {
         ledger_out_of_memory();
     }
     journal->session = memcpy(copy, value.data, value.len);
     journal->session_size = value.len;
-    if (journal->segment != NULL || has_unsettled_locked(journal)) {
+    if (journal->segment != nullptr || has_unsettled_locked(journal)) {
         append_locked(journal,
                       entry_of(LEDGER_KEY(LEDGER_SESSION, 0, 0), value.len),
                       value.data, checksum);
@@ -245,12 +245,12 @@ static void put_session(struct journal *journal,
 static void put_secret(struct journal *journal,
                        const struct ledger_record *record)
 {
-    size_t size = record->encrypted != NULL
+    size_t size = record->encrypted != nullptr
                       ? protobuf_c_message_get_packed_size(record->encrypted)
                       : 0;
-    uint8_t *bytes = size > 0 ? malloc(size) : NULL;
+    uint8_t *bytes = size > 0 ? malloc(size) : nullptr;
 
-    if (bytes == NULL) {
+    if (bytes == nullptr) {
         LOCK_GUARD(&journal->lock);
         leave_gap_locked(journal);
         return;
@@ -266,8 +266,8 @@ void journal_put(struct journal *journal,
                  ProtobufCBinaryData value,
                  uint32_t checksum)
 {
-    assert(!record->is_secret || record->file == NULL); /* J3 */
-    if (journal == NULL || journal->state == JOURNAL_ENDED) {
+    assert(!record->is_secret || record->file == nullptr); /* J3 */
+    if (journal == nullptr || journal->state == JOURNAL_ENDED) {
         return;
     }
     if (record->key.table == LEDGER_SESSION) {
@@ -285,16 +285,16 @@ void journal_erase(struct journal *journal, struct ledger_key first, uint64_t n)
 
     assert(n > 0);
     entry.n_erased = n;
-    if (journal != NULL && has_changes(first.table)) {
-        append(journal, entry, NULL, 0);
+    if (journal != nullptr && has_changes(first.table)) {
+        append(journal, entry, nullptr, 0);
     }
 }
 
 bool ledger_may_promise(struct ledger *ledger)
 {
-    struct journal *journal = ledger != NULL ? ledger->journal : NULL;
+    struct journal *journal = ledger != nullptr ? ledger->journal : nullptr;
 
-    if (journal == NULL) {
+    if (journal == nullptr) {
         return true;
     }
     LOCK_GUARD(&journal->lock);
@@ -303,45 +303,46 @@ bool ledger_may_promise(struct ledger *ledger)
 
 bool ledger_is_crowded(const struct ledger *ledger)
 {
-    const struct journal *journal = ledger != NULL ? ledger->journal : NULL;
+    const struct journal *journal =
+        ledger != nullptr ? ledger->journal : nullptr;
 
-    return journal != NULL && is_complete(journal) &&
+    return journal != nullptr && is_complete(journal) &&
            spool_busy_size(journal->spool) > CROWDED_SIZE;
 }
 
 uint64_t ledger_journal_activity(const struct ledger *ledger)
 {
-    return ledger->journal != NULL ? ledger->journal->n_entries : 0;
+    return ledger->journal != nullptr ? ledger->journal->n_entries : 0;
 }
 
 /* ------------------------------------------------------------------ stripes */
 
 uint8_t *ledger_take_stripe(struct ledger *ledger, size_t size)
 {
-    struct journal *journal = ledger != NULL ? ledger->journal : NULL;
+    struct journal *journal = ledger != nullptr ? ledger->journal : nullptr;
     struct spool_file *file;
 
-    return journal != NULL && journal->state == JOURNAL_OPEN &&
+    return journal != nullptr && journal->state == JOURNAL_OPEN &&
                    take_file(journal, SPOOL_DATA, size, &file) == 0
                ? file->bytes
-               : NULL;
+               : nullptr;
 }
 
 struct spool_file *ledger_find_stripe(struct ledger *ledger,
                                       const uint8_t *bytes)
 {
-    struct spool *spool = ledger != NULL && ledger->journal != NULL
+    struct spool *spool = ledger != nullptr && ledger->journal != nullptr
                               ? ledger->journal->spool
-                              : NULL;
+                              : nullptr;
 
-    return spool != NULL ? spool_find(spool, bytes) : NULL;
+    return spool != nullptr ? spool_find(spool, bytes) : nullptr;
 }
 
 void ledger_release_stripe(struct ledger *ledger, const uint8_t *bytes)
 {
     struct spool_file *file = ledger_find_stripe(ledger, bytes);
 
-    assert(file != NULL && file->kind == SPOOL_DATA);
+    assert(file != nullptr && file->kind == SPOOL_DATA);
     spool_release(file);
 }
 
@@ -367,17 +368,18 @@ static void retire_segment(struct journal *journal, bool is_idle)
     uint64_t settled = ledger_settled(journal->ledger);
 
     LOCK_GUARD(&journal->lock);
-    if (journal->segment != NULL && (spool_is_old(journal->segment) ||
-                                     (is_idle && settled >= journal->floor))) {
+    if (journal->segment != nullptr &&
+        (spool_is_old(journal->segment) ||
+         (is_idle && settled >= journal->floor))) {
         close_segment_locked(journal);
     }
 }
 
 void ledger_shrink_journal(struct ledger *ledger)
 {
-    struct journal *journal = ledger != NULL ? ledger->journal : NULL;
+    struct journal *journal = ledger != nullptr ? ledger->journal : nullptr;
 
-    if (journal != NULL && journal->state == JOURNAL_OPEN &&
+    if (journal != nullptr && journal->state == JOURNAL_OPEN &&
         spool_size(journal->spool) >= SHRINK_SIZE_MIN) {
         settle(journal);
         (void)spool_trim(journal->spool, 0);
@@ -409,17 +411,17 @@ struct journal *journal_of(struct ledger *ledger)
 {
     struct journal *journal = ledger->journal;
 
-    if (journal != NULL) {
+    if (journal != nullptr) {
         return journal;
     }
     journal = calloc(1, sizeof *journal);
-    if (journal == NULL) {
+    if (journal == nullptr) {
         ledger_out_of_memory();
     }
     journal->ledger = ledger;
     journal->dir = (struct journal_dir){ .fd = -1, .control = -1 };
-    (void)pthread_mutex_init(&journal->lock, NULL);
-    (void)pthread_mutex_init(&journal->dir_lock, NULL);
+    (void)pthread_mutex_init(&journal->lock, nullptr);
+    (void)pthread_mutex_init(&journal->dir_lock, nullptr);
     ledger->journal = journal;
     return journal;
 }
@@ -431,10 +433,10 @@ void ledger_require_journal(struct ledger *ledger)
 
 int journal_adopt(struct journal *journal, struct journal_dir *dir)
 {
-    struct spool *spool = NULL;
+    struct spool *spool = nullptr;
     int rc = spool_new(dir->fd, journal->ledger->version, &spool);
 
-    assert(journal->spool == NULL);
+    assert(journal->spool == nullptr);
     if (rc != 0) {
         journal_dir_close(dir);
         return rc;
@@ -470,7 +472,7 @@ int ledger_begin_journal(struct ledger *ledger,
     struct journal_dir dir;
     int rc;
 
-    assert(journal != NULL && journal->spool == NULL);
+    assert(journal != nullptr && journal->spool == nullptr);
     about->id = random_id() | 1;
     rc = journal_dir_create(folder, about, &dir);
     rc = rc != 0 ? rc : journal_adopt(journal, &dir);
@@ -484,16 +486,17 @@ int ledger_begin_journal(struct ledger *ledger,
 
 const Gabion__SavedJournal *ledger_journal_about(const struct ledger *ledger)
 {
-    return ledger != NULL && ledger->journal != NULL &&
-                   ledger->journal->spool != NULL
+    return ledger != nullptr && ledger->journal != nullptr &&
+                   ledger->journal->spool != nullptr
                ? ledger->journal->dir.about
-               : NULL;
+               : nullptr;
 }
 
 int ledger_journal_lock(const struct ledger *ledger)
 {
-    return ledger_journal_about(ledger) != NULL ? ledger->journal->dir.control
-                                                : -1;
+    return ledger_journal_about(ledger) != nullptr
+               ? ledger->journal->dir.control
+               : -1;
 }
 
 /* One call also covers the new names in all directories above. */
@@ -504,17 +507,18 @@ static int sync_files(const struct journal *journal)
 
 int ledger_sync_journal(struct ledger *ledger)
 {
-    const struct journal *journal = ledger != NULL ? ledger->journal : NULL;
+    const struct journal *journal =
+        ledger != nullptr ? ledger->journal : nullptr;
 
-    return journal != NULL && is_complete(journal) ? sync_files(journal)
-                                                   : -ENODATA;
+    return journal != nullptr && is_complete(journal) ? sync_files(journal)
+                                                      : -ENODATA;
 }
 
 bool ledger_journal_has_changes(struct ledger *ledger)
 {
     struct journal *journal = ledger->journal;
 
-    if (journal == NULL) {
+    if (journal == nullptr) {
         return false;
     }
     LOCK_GUARD(&journal->lock);
@@ -524,9 +528,9 @@ bool ledger_journal_has_changes(struct ledger *ledger)
 
 bool ledger_end_journal(struct ledger *ledger)
 {
-    struct journal *journal = ledger != NULL ? ledger->journal : NULL;
+    struct journal *journal = ledger != nullptr ? ledger->journal : nullptr;
 
-    if (journal == NULL) {
+    if (journal == nullptr) {
         return false;
     }
     LOCK_GUARD(&journal->lock);
@@ -547,7 +551,7 @@ bool ledger_end_journal(struct ledger *ledger)
 
 void journal_free(struct journal *journal)
 {
-    if (journal == NULL) {
+    if (journal == nullptr) {
         return;
     }
     worker_stop(&journal->worker);

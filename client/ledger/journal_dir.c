@@ -89,7 +89,7 @@ static int load_about(struct journal_dir *dir, const char *path)
             arena_unpack(&dir->arena, &gabion__saved_journal__descriptor, bytes,
                          (size_t)size);
     }
-    if (dir->about == NULL) {
+    if (dir->about == nullptr) {
         return -EBADMSG;
     }
     dir->about->path = arena_strdup(&dir->arena, path);
@@ -250,8 +250,8 @@ static void free_entries(struct dirent **entries, int n)
 
 bool journal_dir_has_segments(const char *path)
 {
-    struct dirent **entries = NULL;
-    int n = scandir(path, &entries, is_segment, NULL);
+    struct dirent **entries = nullptr;
+    int n = scandir(path, &entries, is_segment, nullptr);
 
     free_entries(entries, n);
     return n > 0 || (n < 0 && errno != ENOENT && errno != ENOTDIR);
@@ -261,14 +261,14 @@ bool journal_dir_has_segments(const char *path)
 void journal_dir_remove(const char *path)
 {
     int fd = open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
-    struct dirent **entries = NULL;
+    struct dirent **entries = nullptr;
     int n;
 
     if (fd < 0) {
         return;
     }
     (void)unlinkat(fd, CONTROL_NAME, 0);
-    n = scandirat(fd, ".", &entries, is_not_hidden, NULL);
+    n = scandirat(fd, ".", &entries, is_not_hidden, nullptr);
     for (int i = 0; i < n; i++) {
         (void)unlinkat(fd, entries[i]->d_name, 0);
     }
@@ -281,7 +281,7 @@ void journal_dir_visit(const char *folder,
                        journal_visitor *visit,
                        void *context)
 {
-    struct dirent **entries = NULL;
+    struct dirent **entries = nullptr;
     struct arena arena = { 0 };
     int n = scandir(folder, &entries, is_not_hidden, alphasort);
 
@@ -292,7 +292,7 @@ void journal_dir_visit(const char *folder,
         int rc = journal_dir_open(path, &dir);
 
         if (rc != 0) {
-            visit(context, path, NULL, rc);
+            visit(context, path, nullptr, rc);
             continue;
         }
         if (lock_in_use(&dir) != F_RDLCK) {

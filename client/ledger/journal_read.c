@@ -29,9 +29,9 @@ static struct segment find_segment(const struct journal *journal,
                                    uint64_t floor_max)
 {
     struct segment found = { .at = sizeof found.header };
-    const struct spool_file *file = NULL;
+    const struct spool_file *file = nullptr;
 
-    while ((file = spool_next(journal->spool, file)) != NULL) {
+    while ((file = spool_next(journal->spool, file)) != nullptr) {
         struct segment_header header;
 
         if (file->kind != SPOOL_LOG || file->size < sizeof header) {
@@ -57,7 +57,7 @@ static const uint8_t *next_entry(struct segment *segment,
     const uint8_t *value;
 
     if (left < sizeof *ret_entry) {
-        return NULL;
+        return nullptr;
     }
     value = segment->file->bytes + segment->at + sizeof *ret_entry;
     memcpy(ret_entry, value - sizeof *ret_entry, sizeof *ret_entry);
@@ -65,7 +65,7 @@ static const uint8_t *next_entry(struct segment *segment,
         ret_entry->checksum !=
             journal_entry_checksum(ret_entry, segment->header.sequence,
                                    checksum_crc32c(value, ret_entry->size))) {
-        return NULL;
+        return nullptr;
     }
     segment->at += journal_entry_size(ret_entry->size);
     return value;
@@ -75,17 +75,18 @@ static const uint8_t *next_entry(struct segment *segment,
 static struct spool_file *find_place(const struct journal *journal,
                                      const Gabion__SavedPlace *place)
 {
-    struct spool_file *file = NULL;
+    struct spool_file *file = nullptr;
 
     do {
-        file = journal->spool != NULL ? spool_next(journal->spool, file) : NULL;
-    } while (file != NULL && file->number != place->file);
-    return file != NULL &&
+        file = journal->spool != nullptr ? spool_next(journal->spool, file)
+                                         : nullptr;
+    } while (file != nullptr && file->number != place->file);
+    return file != nullptr &&
                    bounds_contain(file->size, place->offset, place->length) &&
                    checksum_crc32c(file->bytes + place->offset,
                                    place->length) == place->checksum
                ? file
-               : NULL;
+               : nullptr;
 }
 
 /* ------------------------------------------------------------------- replay */
@@ -121,12 +122,12 @@ static int load_piece(struct journal *journal,
                       struct ledger_record *record)
 {
     Gabion__SavedPiece *piece =
-        gabion__saved_piece__unpack(NULL, record->size, record->bytes);
-    int rc = piece != NULL ? 0 : -ENOMEM;
+        gabion__saved_piece__unpack(nullptr, record->size, record->bytes);
+    int rc = piece != nullptr ? 0 : -ENOMEM;
 
-    if (rc == 0 && piece->place != NULL) {
+    if (rc == 0 && piece->place != nullptr) {
         record->file = find_place(journal, piece->place);
-        rc = record->file != NULL ? 0 : AT_END;
+        rc = record->file != nullptr ? 0 : AT_END;
     } else if (rc == 0 && piece->stream != 0) {
         rc = decrypt(keys, piece);
         piece->stream = piece->position = 0;
@@ -135,7 +136,7 @@ static int load_piece(struct journal *journal,
     if (rc == 0) {
         ledger_put_all(journal->ledger, record, 1);
     }
-    gabion__saved_piece__free_unpacked(piece, NULL);
+    gabion__saved_piece__free_unpacked(piece, nullptr);
     return rc;
 }
 
@@ -168,7 +169,7 @@ static int load_segment(struct journal *journal,
     const uint8_t *value;
     int rc = 0;
 
-    while (rc == 0 && (value = next_entry(segment, &entry)) != NULL) {
+    while (rc == 0 && (value = next_entry(segment, &entry)) != nullptr) {
         rc = load_entry(journal, keys, &entry, value);
     }
     return rc;
@@ -185,7 +186,7 @@ int ledger_load_journal(struct ledger *ledger,
 
     assert(journal->state == JOURNAL_ENDED);
     *ret_settled = journal->dir.settled;
-    while (rc == 0 && segment.file != NULL) {
+    while (rc == 0 && segment.file != nullptr) {
         uint64_t sequence = segment.header.sequence + 1;
         struct segment next = find_segment(journal, sequence, UINT64_MAX);
 
@@ -205,9 +206,9 @@ int ledger_load_journal(struct ledger *ledger,
 static int reopen(struct journal *journal, const struct slot_entry *record)
 {
     Gabion__SavedJournal *about = gabion__saved_journal__unpack(
-        NULL, record->label.size, record->buffer.bytes);
+        nullptr, record->label.size, record->buffer.bytes);
     struct journal_dir dir;
-    int rc = about != NULL ? journal_dir_open(about->path, &dir) : -ENOMEM;
+    int rc = about != nullptr ? journal_dir_open(about->path, &dir) : -ENOMEM;
 
     if (rc == 0) {
         rc = dir.about->id == about->id ? journal_dir_use(&dir) : -ENOENT;
@@ -216,11 +217,11 @@ static int reopen(struct journal *journal, const struct slot_entry *record)
         }
     }
     rc = rc != 0 ? rc : journal_adopt(journal, &dir);
-    if (rc != 0 && about != NULL) {
+    if (rc != 0 && about != nullptr) {
         log_warn("cannot continue the journal path=%s error=\"%s\"",
                  about->path, err_text(rc));
     }
-    gabion__saved_journal__free_unpacked(about, NULL);
+    gabion__saved_journal__free_unpacked(about, nullptr);
     return rc;
 }
 
@@ -230,12 +231,12 @@ static void find_end(struct journal *journal)
     struct segment last = find_segment(journal, UINT64_MAX, UINT64_MAX);
     struct journal_entry entry;
 
-    while (last.file != NULL && next_entry(&last, &entry) != NULL) {
+    while (last.file != nullptr && next_entry(&last, &entry) != nullptr) {
     }
     journal->sequence = last.header.sequence;
-    journal->floor = last.file != NULL ? journal->ledger->version + 1 : 0;
+    journal->floor = last.file != nullptr ? journal->ledger->version + 1 : 0;
     if (!journal->dir.has_gap) {
-        journal->end = last.file != NULL ? last.at : 0;
+        journal->end = last.file != nullptr ? last.at : 0;
         journal->gap_end = 0;
     }
 }
@@ -243,18 +244,18 @@ static void find_end(struct journal *journal)
 static int find_bytes(struct journal *journal, struct slot_entry *entry)
 {
     Gabion__SavedPiece *piece = gabion__saved_piece__unpack(
-        NULL, entry->label.size, entry->buffer.bytes);
+        nullptr, entry->label.size, entry->buffer.bytes);
 
-    if (piece != NULL && piece->place != NULL) {
+    if (piece != nullptr && piece->place != nullptr) {
         entry->file = find_place(journal, piece->place);
-        if (entry->file != NULL) {
+        if (entry->file != nullptr) {
             spool_hold(entry->file, entry->label.version);
         } else {
             journal->ledger->damage = "the journal lacks the bytes of a write";
         }
     }
-    gabion__saved_piece__free_unpacked(piece, NULL);
-    return piece != NULL ? 0 : -ENOMEM;
+    gabion__saved_piece__free_unpacked(piece, nullptr);
+    return piece != nullptr ? 0 : -ENOMEM;
 }
 
 static bool may_pass(int rc)
@@ -270,7 +271,7 @@ int journal_resume(struct ledger *ledger)
     struct journal *journal;
     int rc;
 
-    if (record == NULL) {
+    if (record == nullptr) {
         return 0;
     }
     journal = journal_of(ledger);
@@ -282,7 +283,7 @@ int journal_resume(struct ledger *ledger)
 
         rc = rc != 0 ? rc : find_bytes(journal, entry);
     }
-    if (rc != 0 || journal->spool == NULL || ledger->damage != NULL) {
+    if (rc != 0 || journal->spool == nullptr || ledger->damage != nullptr) {
         return rc;
     }
     find_end(journal);

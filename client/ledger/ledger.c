@@ -72,7 +72,7 @@ struct slot_entry *ledger_new_entry(struct ledger *ledger,
 {
     struct slot_entry *entry = calloc(1, sizeof *entry);
 
-    if (entry == NULL) {
+    if (entry == nullptr) {
         ledger_out_of_memory();
     }
     entry->slot = (void *)((uint8_t *)ledger->header + position);
@@ -165,8 +165,8 @@ static struct slot_entry *take_slot(struct ledger *ledger, size_t size)
     LOCK_GUARD(&ledger->lock);
     struct slot_entry *entry = SLIST_FIRST(&ledger->free[size_class]);
 
-    assert(ledger->damage == NULL);
-    if (entry != NULL) {
+    assert(ledger->damage == nullptr);
+    if (entry != nullptr) {
         assert(ledger->spare_size >= spare_size);
         SLIST_REMOVE_HEAD(&ledger->free[size_class], next);
         ledger->spare_size -= spare_size;
@@ -176,7 +176,7 @@ static struct slot_entry *take_slot(struct ledger *ledger, size_t size)
         trim_locked(ledger, ledger->spare_size - spare_size);
     }
     entry = SLIST_FIRST(&ledger->trimmed[size_class]);
-    if (entry == NULL) {
+    if (entry == nullptr) {
         return add_slot_locked(ledger, size_class);
     }
     SLIST_REMOVE_HEAD(&ledger->trimmed[size_class], next);
@@ -204,7 +204,7 @@ static void reuse_if_free_locked(struct ledger *ledger,
 {
     if (entry->state == SLOT_FREE && entry->n_lent == 0) {
         spool_release(entry->file);
-        entry->file = NULL;
+        entry->file = nullptr;
         SLIST_INSERT_HEAD(&ledger->free[entry->size_class], entry, next);
         ledger->spare_size += spare_size_of(entry->size_class);
     }
@@ -218,14 +218,14 @@ void ledger_free_locked(struct ledger *ledger, struct slot_entry *entry)
 
 void ledger_limit_spare(struct ledger *ledger, size_t size)
 {
-    if (ledger != NULL) {
+    if (ledger != nullptr) {
         ledger->spare_size_max = MIN(size, SPARE_SIZE_MAX);
     }
 }
 
 void ledger_trim(struct ledger *ledger)
 {
-    if (ledger != NULL) {
+    if (ledger != nullptr) {
         LOCK_GUARD(&ledger->lock);
         trim_locked(ledger, 0);
     }
@@ -264,7 +264,7 @@ struct slot_entry *ledger_find_locked(const struct ledger *ledger,
             return entry;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Returns whether there was such a record. */
@@ -272,11 +272,11 @@ static bool erase_locked(struct ledger *ledger, const struct slot_label *label)
 {
     struct slot_entry *entry = ledger_find_locked(ledger, label);
 
-    if (entry != NULL) {
+    if (entry != nullptr) {
         hash_table_remove(&ledger->live[index_of(label)], &entry->link);
         ledger_free_locked(ledger, entry);
     }
-    return entry != NULL;
+    return entry != nullptr;
 }
 
 void ledger_index_locked(struct ledger *ledger, struct slot_entry *entry)
@@ -297,7 +297,7 @@ static void make_live_locked(struct ledger *ledger,
     entry->slot->checksum =
         checksum_extend_crc32c(checksum, &entry->label, sizeof entry->label);
     set_state(ledger, entry, SLOT_LIVE);
-    if (entry->file != NULL) {
+    if (entry->file != nullptr) {
         spool_hold(entry->file, entry->label.version);
     }
 }
@@ -305,7 +305,7 @@ static void make_live_locked(struct ledger *ledger,
 static struct slot_entry *fill_slot(struct ledger *ledger,
                                     const struct ledger_record *record)
 {
-    size_t size = record->message != NULL
+    size_t size = record->message != nullptr
                       ? protobuf_c_message_get_packed_size(record->message)
                       : record->size;
     struct slot_entry *entry = take_slot(ledger, size);
@@ -314,7 +314,7 @@ static struct slot_entry *fill_slot(struct ledger *ledger,
     entry->label = label_of(record->key, size);
     entry->file = record->file;
     map_pages(entry, size);
-    if (record->message != NULL) {
+    if (record->message != nullptr) {
         (void)protobuf_c_message_pack(record->message, entry->buffer.bytes);
     } else if (size > 0) {
         memcpy(entry->buffer.bytes, record->bytes, size);
@@ -331,7 +331,7 @@ void ledger_put_all(struct ledger *ledger,
     struct slot_entry *entries[LEDGER_PUT_MAX];
     uint32_t checksums[LEDGER_PUT_MAX];
 
-    if (ledger == NULL) {
+    if (ledger == nullptr) {
         return;
     }
     assert(n <= LEDGER_PUT_MAX);
@@ -382,7 +382,8 @@ void ledger_erase_range(struct ledger *ledger,
                         struct ledger_key first,
                         uint64_t n)
 {
-    if (ledger != NULL && n > 0 && erase_range(ledger, label_of(first, 0), n)) {
+    if (ledger != nullptr && n > 0 &&
+        erase_range(ledger, label_of(first, 0), n)) {
         journal_erase(ledger->journal, first, n);
     }
 }
@@ -397,7 +398,7 @@ static void take_back(struct buf *buf, void *context)
 {
     struct slot_entry *entry = context;
 
-    buf->data = NULL;
+    buf->data = nullptr;
     LOCK_GUARD(&entry->lender->lock);
     assert(entry->n_lent > 0);
     entry->n_lent--;
@@ -410,7 +411,7 @@ static struct slot_entry *lend(struct ledger *ledger, struct ledger_key key)
     LOCK_GUARD(&ledger->lock);
     struct slot_entry *entry = ledger_find_locked(ledger, &label);
 
-    assert(entry != NULL);
+    assert(entry != nullptr);
     entry->n_lent++;
     entry->lender = ledger;
     return entry;
@@ -425,14 +426,14 @@ struct buf *ledger_lend_piece(struct ledger *ledger,
     const Gabion__SavedPiece *piece;
 
     assert(key.table == LEDGER_PIECES);
-    if (buf == NULL) {
-        return NULL;
+    if (buf == nullptr) {
+        return nullptr;
     }
     buf_free_data(buf->data);
     buf->on_free = take_back;
     buf->context = lend(ledger, key);
     piece = ledger_read_piece(buf->context, &arena);
-    assert(piece != NULL);
+    assert(piece != nullptr);
     buf->data = piece->data.data;
     buf->size = piece->data.len;
     *ret_offset = piece->offset;
@@ -504,13 +505,13 @@ int ledger_map(int fd, struct ledger **ret_ledger)
         return -EBADF;
     }
     ledger = calloc(1, sizeof *ledger);
-    if (ledger == NULL) {
+    if (ledger == nullptr) {
         return -ENOMEM;
     }
     ledger->file_size = MIN((size_t)file.st_size, LEDGER_SIZE_MAX);
     ledger->capacity = MAX(ledger_capacity(), ledger->file_size);
-    ledger->header =
-        mmap(NULL, ledger->capacity, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
+    ledger->header = mmap(nullptr, ledger->capacity, PROT_READ | PROT_WRITE,
+                          MAP_SHARED, fd, 0);
     if (ledger->header == MAP_FAILED) {
         free(ledger);
         return -ENOMEM;
@@ -519,7 +520,7 @@ int ledger_map(int fd, struct ledger **ret_ledger)
     (void)madvise(ledger->header, ledger->capacity, MADV_DONTDUMP);
     ledger->fd = fd;
     ledger->spare_size_max = SPARE_SIZE_MAX;
-    (void)pthread_mutex_init(&ledger->lock, NULL);
+    (void)pthread_mutex_init(&ledger->lock, nullptr);
     *ret_ledger = ledger;
     return 0;
 }
@@ -556,7 +557,7 @@ static void free_entries(struct slot_list *list)
 
 void ledger_close(struct ledger *ledger)
 {
-    if (ledger == NULL) {
+    if (ledger == nullptr) {
         return;
     }
     journal_free(ledger->journal);

@@ -19,7 +19,7 @@ static struct change_pin *find(const struct ledger_changes *changes,
                ? SEARCH(changes->pins + changes->first,
                         changes->end - changes->first, by_number,
                         .number = number)
-               : NULL;
+               : nullptr;
 }
 
 /* Drop the unused entries, and leave at least half of the array free. */
@@ -39,7 +39,7 @@ static void make_room(struct ledger_changes *changes)
      * NOLINTNEXTLINE(bugprone-suspicious-realloc-usage) */
     changes->pins =
         reallocarray(changes->pins, changes->capacity, sizeof *changes->pins);
-    if (changes->pins == NULL) {
+    if (changes->pins == nullptr) {
         ledger_out_of_memory();
     }
 }
@@ -71,7 +71,7 @@ static uint64_t next_locked(struct ledger *ledger)
 
 uint64_t ledger_new_change(struct ledger *ledger)
 {
-    if (ledger == NULL) {
+    if (ledger == nullptr) {
         return 0;
     }
     LOCK_GUARD(&ledger->lock);
@@ -80,7 +80,7 @@ uint64_t ledger_new_change(struct ledger *ledger)
 
 uint64_t ledger_pin_new_change(struct ledger *ledger)
 {
-    if (ledger == NULL) {
+    if (ledger == nullptr) {
         return 0;
     }
     LOCK_GUARD(&ledger->lock);
@@ -90,13 +90,13 @@ uint64_t ledger_pin_new_change(struct ledger *ledger)
 
 void ledger_pin_change(struct ledger *ledger, uint64_t number)
 {
-    if (ledger == NULL || number == 0) {
+    if (ledger == nullptr || number == 0) {
         return;
     }
     LOCK_GUARD(&ledger->lock);
     struct change_pin *pin = find(&ledger->changes, number);
 
-    if (pin != NULL) {
+    if (pin != nullptr) {
         pin->count++;
     } else {
         insert(&ledger->changes, number);
@@ -105,14 +105,14 @@ void ledger_pin_change(struct ledger *ledger, uint64_t number)
 
 void ledger_unpin_change(struct ledger *ledger, uint64_t number)
 {
-    if (ledger == NULL || number == 0) {
+    if (ledger == nullptr || number == 0) {
         return;
     }
     LOCK_GUARD(&ledger->lock);
     struct ledger_changes *changes = &ledger->changes;
     struct change_pin *pin = find(changes, number);
 
-    assert(pin != NULL && pin->count > 0);
+    assert(pin != nullptr && pin->count > 0);
     pin->count--;
     while (changes->first < changes->end &&
            changes->pins[changes->first].count == 0) {
@@ -122,7 +122,7 @@ void ledger_unpin_change(struct ledger *ledger, uint64_t number)
 
 void ledger_end_loading(struct ledger *ledger)
 {
-    if (ledger != NULL) {
+    if (ledger != nullptr) {
         LOCK_GUARD(&ledger->lock);
         ledger->changes.is_loading = false;
     }
@@ -141,7 +141,7 @@ uint64_t ledger_settled_locked(const struct ledger *ledger)
 
 uint64_t ledger_settled(struct ledger *ledger)
 {
-    if (ledger == NULL) {
+    if (ledger == nullptr) {
         return 0;
     }
     LOCK_GUARD(&ledger->lock);
@@ -150,12 +150,12 @@ uint64_t ledger_settled(struct ledger *ledger)
 
 uint64_t ledger_journal_id(const struct ledger *ledger)
 {
-    return ledger != NULL ? ledger->changes.journal_id : 0;
+    return ledger != nullptr ? ledger->changes.journal_id : 0;
 }
 
 void ledger_set_journal_id(struct ledger *ledger, uint64_t id)
 {
-    if (ledger != NULL) {
+    if (ledger != nullptr) {
         ledger->changes.journal_id = id;
     }
 }

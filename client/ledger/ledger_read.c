@@ -44,7 +44,8 @@ static void add_live(struct ledger *ledger,
         ledger->damage = "a record has a wrong checksum";
         free(entry);
     } else if ((entry->label.version & LEDGER_VALUE_MAX) == unfinished ||
-               (other != NULL && other->label.version > entry->label.version)) {
+               (other != nullptr &&
+                other->label.version > entry->label.version)) {
         ledger_free_locked(ledger, entry);
     } else {
         ledger->version = MAX(ledger->version, entry->label.version);
@@ -114,7 +115,7 @@ int ledger_open(int fd, struct ledger **ret_ledger)
     }
     verify(ledger);
     ledger->changes.is_loading = true;
-    rc = ledger->damage == NULL ? journal_resume(ledger) : 0;
+    rc = ledger->damage == nullptr ? journal_resume(ledger) : 0;
     if (rc != 0) {
         ledger_close(ledger);
         return rc;
@@ -140,8 +141,8 @@ struct ledger_buffer *ledger_inherit_buffer(struct ledger *ledger)
     LOCK_GUARD(&ledger->lock);
     struct slot_entry *entry = SLIST_FIRST(&ledger->inherited);
 
-    if (entry == NULL) {
-        return NULL;
+    if (entry == nullptr) {
+        return nullptr;
     }
     SLIST_REMOVE_HEAD(&ledger->inherited, next);
     return &entry->buffer;
@@ -163,15 +164,16 @@ Gabion__SavedPiece *ledger_read_piece(const struct slot_entry *entry,
     struct arena scratch = { 0 };
     const Gabion__SavedPiece *copy =
         arena_unpack(&scratch, &gabion__saved_piece__descriptor, bytes, size);
-    Gabion__SavedPiece *piece = NULL;
+    Gabion__SavedPiece *piece = nullptr;
 
-    if (copy != NULL && copy->base.n_unknown_fields == 0 && copy->stream == 0 &&
+    if (copy != nullptr && copy->base.n_unknown_fields == 0 &&
+        copy->stream == 0 &&
         (copy->data.len == 0 || copy->preallocated_end == 0)) {
         piece = SAVED_NEW(arena, saved_piece);
         *piece = *copy;
         piece->data.data = bytes + size - copy->data.len;
-        piece->place = NULL;
-        if (copy->place != NULL && entry->file != NULL) {
+        piece->place = nullptr;
+        if (copy->place != nullptr && entry->file != nullptr) {
             piece->data.data = entry->file->bytes + copy->place->offset;
             piece->data.len = copy->place->length;
         }
@@ -204,7 +206,7 @@ static bool read_value(const struct slot_entry *entry,
             field->id == LEDGER_PIECES
                 ? ledger_read_piece(entry, arena)
                 : arena_unpack(arena, field->descriptor, bytes, size);
-        return ((void **)values)[index] != NULL;
+        return ((void **)values)[index] != nullptr;
     default:
         return false;
     }
@@ -224,8 +226,8 @@ static bool read_table(struct slot_entry *const *entries,
     size_t n_valid = 0;
     void *values;
 
-    if (field == NULL || field->label != PROTOBUF_C_LABEL_REPEATED) {
-        return field != NULL &&
+    if (field == nullptr || field->label != PROTOBUF_C_LABEL_REPEATED) {
+        return field != nullptr &&
                read_value(entries[0], field, arena, base + field->offset, 0);
     }
     /* The largest type. That leaves room for SAVED_ADD() to add pointers. */

@@ -57,7 +57,7 @@ static void name_file(const struct spool_file *file, char ret_name[NAME_SIZE])
 
 static void unmap(struct spool_file *file)
 {
-    if (file->bytes != NULL) {
+    if (file->bytes != nullptr) {
         (void)munmap(file->bytes, file->size);
     }
     free(file);
@@ -95,8 +95,8 @@ static int map(struct spool_file *file, bool is_new)
                                    : -errno;
     file->size = (size_t)status.st_size;
     if (rc == 0 && file->size > 0) {
-        bytes =
-            mmap(NULL, file->size, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
+        bytes = mmap(nullptr, file->size, PROT_READ | PROT_WRITE, MAP_SHARED,
+                     fd, 0);
         rc = bytes != MAP_FAILED ? 0 : -errno;
     }
     if (bytes != MAP_FAILED) {
@@ -113,7 +113,7 @@ static struct spool_file *new_file(struct spool *spool,
 {
     struct spool_file *file = calloc(1, sizeof *file);
 
-    if (file != NULL) {
+    if (file != nullptr) {
         file->spool = spool;
         file->kind = kind;
         file->number = number;
@@ -143,7 +143,7 @@ static void destroy_all(struct spool_list *doomed)
 {
     struct spool_file *next;
 
-    for (struct spool_file *file = TAILQ_FIRST(doomed); file != NULL;
+    for (struct spool_file *file = TAILQ_FIRST(doomed); file != nullptr;
          file = next) {
         next = TAILQ_NEXT(file, link);
         destroy(file);
@@ -172,7 +172,7 @@ static struct spool_file *reuse_locked(struct spool *spool,
             return file;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Count a file that is about to be created. Free ones make room for it. */
@@ -203,7 +203,7 @@ static int create(struct spool *spool,
 {
     int rc = -ENOMEM;
 
-    if (file != NULL) {
+    if (file != nullptr) {
         file->size = size;
         file->refs = 1;
         file->created_ms = clock_mono_ms();
@@ -237,11 +237,11 @@ int spool_take(struct spool *spool,
     assert(size > 0);
     (void)pthread_mutex_lock(&spool->lock);
     *ret_file = reuse_locked(spool, kind, size);
-    rc = *ret_file == NULL ? reserve_locked(spool, kind, size, &doomed) : 0;
+    rc = *ret_file == nullptr ? reserve_locked(spool, kind, size, &doomed) : 0;
     number = ++spool->last_number;
     (void)pthread_mutex_unlock(&spool->lock);
     destroy_all(&doomed);
-    return rc != 0 || *ret_file != NULL
+    return rc != 0 || *ret_file != nullptr
                ? rc
                : create(spool, new_file(spool, kind, number), size, ret_file);
 }
@@ -257,7 +257,7 @@ struct spool_file *spool_find(struct spool *spool, const uint8_t *bytes)
 struct spool_file *spool_next(struct spool *spool,
                               const struct spool_file *file)
 {
-    return HASH_ENTRY(file != NULL
+    return HASH_ENTRY(file != nullptr
                           ? hash_table_next(&spool->files, &file->by_address)
                           : hash_table_first(&spool->files),
                       struct spool_file, by_address);
@@ -291,7 +291,7 @@ static void shelve_locked(struct spool *spool, struct spool_file *file)
 
 void spool_release(struct spool_file *file)
 {
-    if (file != NULL) {
+    if (file != nullptr) {
         LOCK_GUARD(&file->spool->lock);
         assert(file->refs > 0);
         if (--file->refs == 0) {
@@ -320,8 +320,8 @@ void spool_set_settled(struct spool *spool, uint64_t settled)
     LOCK_GUARD(&spool->lock);
     assert(settled >= spool->settled);
     spool->settled = settled;
-    for (struct spool_file *file = TAILQ_FIRST(&spool->waiting); file != NULL;
-         file = next) {
+    for (struct spool_file *file = TAILQ_FIRST(&spool->waiting);
+         file != nullptr; file = next) {
         next = TAILQ_NEXT(file, link);
         if (file->last_change < settled) {
             TAILQ_REMOVE(&spool->waiting, file, link);
@@ -338,7 +338,7 @@ bool spool_trim(struct spool *spool, int64_t unused_ms)
     bool has_files;
 
     (void)pthread_mutex_lock(&spool->lock);
-    for (struct spool_file *file = TAILQ_FIRST(&spool->free); file != NULL;
+    for (struct spool_file *file = TAILQ_FIRST(&spool->free); file != nullptr;
          file = next) {
         next = TAILQ_NEXT(file, link);
         if (spool_is_old(file) || now_ms - file->released_ms >= unused_ms) {
@@ -376,8 +376,8 @@ static int adopt(struct spool *spool, const char *name, uint64_t last_change)
     if (strncmp(name, prefixes[kind], length) != 0) {
         return 0;
     }
-    file = new_file(spool, kind, strtoull(name + length, NULL, 10));
-    if (file == NULL) {
+    file = new_file(spool, kind, strtoull(name + length, nullptr, 10));
+    if (file == nullptr) {
         return -ENOMEM;
     }
     spool->last_number = MAX(spool->last_number, file->number);
@@ -398,18 +398,18 @@ static int adopt(struct spool *spool, const char *name, uint64_t last_change)
 int spool_new(int dir, uint64_t last_change, struct spool **ret_spool)
 {
     struct spool *spool = calloc(1, sizeof *spool);
-    struct dirent **entries = NULL;
+    struct dirent **entries = nullptr;
     int n;
     int rc;
 
-    if (spool == NULL) {
+    if (spool == nullptr) {
         return -ENOMEM;
     }
     spool->dir = dir;
-    (void)pthread_mutex_init(&spool->lock, NULL);
+    (void)pthread_mutex_init(&spool->lock, nullptr);
     TAILQ_INIT(&spool->waiting);
     TAILQ_INIT(&spool->free);
-    n = scandirat(dir, ".", &entries, NULL, NULL);
+    n = scandirat(dir, ".", &entries, nullptr, nullptr);
     rc = n >= 0 ? 0 : -errno;
     for (int i = 0; i < n; i++) {
         rc = rc != 0 ? rc : adopt(spool, entries[i]->d_name, last_change);
@@ -426,7 +426,7 @@ int spool_new(int dir, uint64_t last_change, struct spool **ret_spool)
 
 void spool_free(struct spool *spool)
 {
-    if (spool == NULL) {
+    if (spool == nullptr) {
         return;
     }
     HASH_TABLE_FOR_EACH (link, &spool->files) {

@@ -18,7 +18,7 @@ static int confirm_session(struct file_locks *locks, uint64_t ino)
     none.ino = ino;
     return clock_boot_ms() < session_alive_until(locks->config.session)
                ? 0
-               : held_submit(locks, &none, false, NULL);
+               : held_submit(locks, &none, false, nullptr);
 }
 
 /* Locks by fcntl(2), or flock(2) if `whole`, that the shard may have. */
@@ -29,7 +29,7 @@ static struct held *find_by_owner_locked(struct file_locks *locks,
 {
     struct held *held = held_first(locks, ino);
 
-    while (held != NULL &&
+    while (held != nullptr &&
            !(held->is_held && held_matches(held, owner, whole))) {
         held = held_next(held);
     }
@@ -42,7 +42,7 @@ bool file_locks_has(struct file_locks *locks,
                     bool whole)
 {
     LOCK_GUARD(&locks->lock);
-    return find_by_owner_locked(locks, ino, owner, whole) != NULL;
+    return find_by_owner_locked(locks, ino, owner, whole) != nullptr;
 }
 
 void file_locks_release_owner(struct file_locks *locks,
@@ -52,15 +52,15 @@ void file_locks_release_owner(struct file_locks *locks,
     LOCK_GUARD(&locks->lock);
     struct leased_file *file = leased_locks_find_locked(locks, ino);
 
-    if (file != NULL && file->ranges != NULL) {
+    if (file != nullptr && file->ranges != nullptr) {
         lock_ranges_drop_owner(&file->ranges, owner);
         leased_locks_changed_locked(locks, file);
     }
-    if (find_by_owner_locked(locks, ino, owner, false) != NULL) {
+    if (find_by_owner_locked(locks, ino, owner, false) != nullptr) {
         (void)held_release_locked(locks, ino, owner, false);
         held_prune_locked(locks, ino);
     }
-    lost_locks_close_locked(locks, ino, owner, NULL);
+    lost_locks_close_locked(locks, ino, owner, nullptr);
     file_locks_record_locked(locks, ino);
 }
 
@@ -70,7 +70,7 @@ static struct held *find_by_holder_locked(struct file_locks *locks,
 {
     struct held *held = held_first(locks, ino);
 
-    while (held != NULL && held->holder != holder) {
+    while (held != nullptr && held->holder != holder) {
         held = held_next(held);
     }
     return held;
@@ -86,7 +86,7 @@ static struct leased_file *drop_own_locked(
 {
     struct leased_file *file = leased_locks_find_locked(locks, ino);
 
-    if (file != NULL) {
+    if (file != nullptr) {
         lock_ranges_drop_holder(&file->ranges, holder);
         leased_locks_changed_locked(locks, file);
     }
@@ -105,7 +105,7 @@ bool file_locks_begin_close(struct file_locks *locks,
     LOCK_GUARD(&locks->lock);
     (void)drop_own_locked(locks, ino, holder);
     lost_locks_close_locked(locks, ino, 0, holder);
-    for (struct held *held = held_first(locks, ino); held != NULL;
+    for (struct held *held = held_first(locks, ino); held != nullptr;
          held = held_next(held)) {
         held->is_releasing = held->is_releasing || held->holder == holder;
         has = has || (held->holder == holder && held->is_held);
@@ -126,12 +126,12 @@ void file_locks_close(struct file_locks *locks,
     }
     LOCK_GUARD(&locks->lock);
     file = drop_own_locked(locks, ino, holder);
-    if (file != NULL && is_last && file->ranges == NULL &&
+    if (file != nullptr && is_last && file->ranges == nullptr &&
         file->state == LOCKS_LEASED) {
         leased_locks_release_locked(locks, file, true);
     }
-    while ((held = find_by_holder_locked(locks, ino, holder)) != NULL) {
-        held->holder = NULL;
+    while ((held = find_by_holder_locked(locks, ino, holder)) != nullptr) {
+        held->holder = nullptr;
         locks->n_unreleased++;
         held_release_closed_locked(locks, held);
     }
@@ -147,10 +147,10 @@ static int await_release_locked(struct file_locks *locks, uint64_t ino)
     for (;;) {
         const struct held *held = held_first(locks, ino);
 
-        while (held != NULL && !held->is_releasing) {
+        while (held != nullptr && !held->is_releasing) {
             held = held_next(held);
         }
-        if (held == NULL) {
+        if (held == nullptr) {
             return 0;
         }
         if (meta_client_is_interrupted(locks->config.meta)) {
@@ -177,11 +177,11 @@ static int take(struct file_locks *locks,
 
     (void)pthread_mutex_lock(&locks->lock);
     rc = await_release_locked(locks, lock->ino);
-    if (rc == 0 && leased_locks_find_locked(locks, lock->ino) != NULL) {
+    if (rc == 0 && leased_locks_find_locked(locks, lock->ino) != nullptr) {
         rc = -ERR_NEEDS_SHARD; /* leased meanwhile */
     }
-    held = rc == 0 ? held_get_locked(locks, lock, holder) : NULL;
-    if (held == NULL) {
+    held = rc == 0 ? held_get_locked(locks, lock, holder) : nullptr;
+    if (held == nullptr) {
         (void)pthread_mutex_unlock(&locks->lock);
         return rc != 0 ? rc : -ENOMEM;
     }
@@ -192,10 +192,10 @@ static int take(struct file_locks *locks,
     held->n_trying--;
     wait = lock_waits_find_locked(locks, lock);
     if (rc == 0) {
-        leased_locks_extend_run_locked(locks, lock->ino, wait != NULL);
+        leased_locks_extend_run_locked(locks, lock->ino, wait != nullptr);
         lock_waits_wake_locked(locks, lock->ino);
     }
-    if (wait != NULL) {
+    if (wait != nullptr) {
         wait->is_queued = rc != 0;
     }
     if (!is_refusal(rc)) {
@@ -217,7 +217,7 @@ static int give(struct file_locks *locks, const Gabion__LockFile *lock)
     (void)pthread_mutex_lock(&locks->lock);
     held_admit_locked(locks, lock);
     (void)pthread_mutex_unlock(&locks->lock);
-    rc = held_submit(locks, lock, false, NULL);
+    rc = held_submit(locks, lock, false, nullptr);
     LOCK_GUARD(&locks->lock);
     if (rc == 0 && lock->first == 0 && lock->last == INT64_MAX) {
         held_mark_locked(locks, lock, false, 0);
@@ -280,17 +280,17 @@ static int find_own(struct file_locks *locks,
                     const Gabion__LockFile *lock,
                     Gabion__LockFile *ret_found)
 {
-    const struct lock_range *range = NULL;
+    const struct lock_range *range = nullptr;
     LOCK_GUARD(&locks->lock);
     const struct leased_file *file = leased_locks_find_locked(locks, lock->ino);
 
-    if (file != NULL) {
+    if (file != nullptr) {
         range = lock_ranges_find(file->ranges, lock);
     }
-    if (range != NULL) {
+    if (range != nullptr) {
         describe(&range->lock, true, ret_found);
     }
-    return file != NULL || leased_locks_is_alone_locked(locks, lock->ino)
+    return file != nullptr || leased_locks_is_alone_locked(locks, lock->ino)
                ? 0
                : -ERR_NEEDS_SHARD;
 }
@@ -305,7 +305,7 @@ int file_locks_find(struct file_locks *locks,
     bool unused;
     int rc;
 
-    ret_is_watched = ret_is_watched != NULL ? ret_is_watched : &unused;
+    ret_is_watched = ret_is_watched != nullptr ? ret_is_watched : &unused;
     gabion__lock_file__init(ret_found);
     *ret_is_watched = true;
     if (find_own(locks, lock, ret_found) == 0) {
@@ -317,12 +317,12 @@ int file_locks_find(struct file_locks *locks,
         return rc;
     }
     *ret_is_watched = reply->is_watched;
-    if (reply->lock != NULL) {
+    if (reply->lock != nullptr) {
         describe(reply->lock,
                  reply->session == session_number(locks->config.session),
                  ret_found);
     }
-    gabion__find_lock_reply__free_unpacked(reply, NULL);
+    gabion__find_lock_reply__free_unpacked(reply, nullptr);
     return 0;
 }
 
@@ -341,7 +341,7 @@ void file_locks_session_lost(struct file_locks *locks)
         struct held *held = HASH_ENTRY(link, struct held, link);
         uint64_t ino = held->ino;
 
-        if (held->is_held && held->holder != NULL) {
+        if (held->is_held && held->holder != nullptr) {
             const Gabion__LockFile lock = { .ino = held->ino,
                                             .owner = held->owner,
                                             .whole = held->whole };
@@ -376,7 +376,8 @@ bool file_locks_any_held(struct file_locks *locks)
     bool is_held = locks->held.n_entries > 0;
 
     HASH_TABLE_FOR_EACH (link, &locks->own) {
-        is_held |= HASH_ENTRY(link, struct leased_file, link)->ranges != NULL;
+        is_held |=
+            HASH_ENTRY(link, struct leased_file, link)->ranges != nullptr;
     }
     return is_held;
 }
@@ -387,12 +388,12 @@ int file_locks_new(const struct file_locks_config *config,
     struct file_locks *locks = calloc(1, sizeof *locks);
     int rc;
 
-    if (locks == NULL) {
+    if (locks == nullptr) {
         return -ENOMEM;
     }
     locks->config = *config;
     TAILQ_INIT(&locks->waits);
-    (void)pthread_mutex_init(&locks->lock, NULL);
+    (void)pthread_mutex_init(&locks->lock, nullptr);
     clock_cond_init(&locks->changed);
     rc = worker_start(&locks->retrier, "lock-waits", lock_waits_step, locks, 0);
     if (rc != 0) {
@@ -405,11 +406,11 @@ int file_locks_new(const struct file_locks_config *config,
 
 void file_locks_free(struct file_locks *locks)
 {
-    if (locks == NULL) {
+    if (locks == nullptr) {
         return;
     }
     file_locks_stop(locks);
-    locks->config.ledger = NULL; /* the holders are gone */
+    locks->config.ledger = nullptr; /* the holders are gone */
     leased_locks_free(locks);
     free(locks->lost);
     free(locks->abandoned);

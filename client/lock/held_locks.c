@@ -35,15 +35,15 @@ struct held *held_get_locked(struct file_locks *locks,
 {
     struct held *held = held_first(locks, lock->ino);
 
-    while (held != NULL && (!held_matches(held, lock->owner, lock->whole) ||
-                            held->holder != holder)) {
+    while (held != nullptr && (!held_matches(held, lock->owner, lock->whole) ||
+                               held->holder != holder)) {
         held = held_next(held);
     }
-    if (held != NULL) {
+    if (held != nullptr) {
         return held;
     }
     held = calloc(1, sizeof *held);
-    if (held != NULL) {
+    if (held != nullptr) {
         held->ino = lock->ino;
         held->owner = lock->owner;
         held->whole = lock->whole;
@@ -58,8 +58,8 @@ struct held *held_get_locked(struct file_locks *locks,
 void held_drop_locked(struct file_locks *locks, struct held *held)
 {
     if (!held->is_held && held->n_trying == 0 && !held->is_releasing) {
-        assert(held->holder != NULL || locks->n_unreleased > 0);
-        locks->n_unreleased -= held->holder == NULL;
+        assert(held->holder != nullptr || locks->n_unreleased > 0);
+        locks->n_unreleased -= held->holder == nullptr;
         hash_table_remove(&locks->held, &held->link);
         free(held);
     }
@@ -88,7 +88,7 @@ int held_submit(struct file_locks *locks,
     op.body_case = GABION__OP__BODY_LOCK_FILE;
     op.lock_file = &body;
     op.is_granted = is_granted;
-    ret_view = ret_view != NULL ? ret_view : &unused;
+    ret_view = ret_view != nullptr ? ret_view : &unused;
     ret_view->request_stamp = inode_table_now(locks->config.inodes);
     if (lock->waits) {
         file_locks_record_place(locks, lock, true);
@@ -99,10 +99,10 @@ int held_submit(struct file_locks *locks,
     attr = session_result_attr(&result, lock->ino);
     if (rc == 0 && lock->type != FILE_LOCK_NONE) {
         /* Those of a directory are blank while a transaction changes it. */
-        rc = result.op != NULL && result.op->n_attr > 0 ? 0 : -EPROTO;
+        rc = result.op != nullptr && result.op->n_attr > 0 ? 0 : -EPROTO;
         ret_view->attr.ino = 0;
     }
-    if (rc == 0 && attr != NULL) {
+    if (rc == 0 && attr != nullptr) {
         ret_view->attr = *attr;
     }
     session_result_clear(&result);
@@ -116,7 +116,7 @@ void held_mark_locked(struct file_locks *locks,
 {
     struct held *held = held_first(locks, lock->ino);
 
-    for (; held != NULL; held = held_next(held)) {
+    for (; held != nullptr; held = held_next(held)) {
         if (held_matches(held, lock->owner, lock->whole)) {
             held->is_releasing = is_releasing;
             held->is_held = held->is_held && rc != 0;
@@ -130,11 +130,11 @@ static bool guards_other_files_locked(const struct file_locks *locks,
 {
     const struct held *held = held_first(locks, lock->ino);
 
-    while (held != NULL && (!held_matches(held, lock->owner, lock->whole) ||
-                            held->is_for_append)) {
+    while (held != nullptr && (!held_matches(held, lock->owner, lock->whole) ||
+                               held->is_for_append)) {
         held = held_next(held);
     }
-    return held != NULL && locks->config.files != NULL;
+    return held != nullptr && locks->config.files != nullptr;
 }
 
 int held_release_locked(struct file_locks *locks,
@@ -147,7 +147,7 @@ int held_release_locked(struct file_locks *locks,
     bool guards;
     int rc;
 
-    if (file != NULL) {
+    if (file != nullptr) {
         file_unlocked(file);
         file_put(file);
     }
@@ -160,7 +160,7 @@ int held_release_locked(struct file_locks *locks,
     guards = guards_other_files_locked(locks, &lock);
     (void)pthread_mutex_unlock(&locks->lock);
     rc = guards ? file_store_hand_over(locks->config.files, ino) : 0; /* W5 */
-    rc = rc != 0 ? rc : held_submit(locks, &lock, false, NULL);
+    rc = rc != 0 ? rc : held_submit(locks, &lock, false, nullptr);
     if (rc != 0) {
         log_warn("cannot release a file lock, retrying ino=%#llx error=%s",
                  (unsigned long long)ino, err_text(rc));
@@ -178,12 +178,12 @@ static bool is_elsewhere_locked(struct file_locks *locks,
 {
     const struct held *other = held_first(locks, held->ino);
 
-    while (other != NULL &&
+    while (other != nullptr &&
            !(other != held && (other->is_held || other->n_trying > 0) &&
              held_matches(other, held->owner, held->whole))) {
         other = held_next(other);
     }
-    return other != NULL;
+    return other != nullptr;
 }
 
 void held_release_closed_locked(struct file_locks *locks, struct held *held)
@@ -217,9 +217,9 @@ static bool covers_presence(const struct file_locks *locks,
 void held_admit_locked(struct file_locks *locks, const Gabion__LockFile *lock)
 {
     struct held *held =
-        covers_presence(locks, lock) ? held_first(locks, lock->ino) : NULL;
+        covers_presence(locks, lock) ? held_first(locks, lock->ino) : nullptr;
 
-    for (; held != NULL; held = held_next(held)) {
+    for (; held != nullptr; held = held_next(held)) {
         if (held_matches(held, lock->owner, false)) {
             held->is_admitted = lock->type != FILE_LOCK_NONE && held->is_held &&
                                 !held->is_releasing;
@@ -239,8 +239,8 @@ bool file_locks_has_admitted(struct file_locks *locks, uint64_t ino)
     LOCK_GUARD(&locks->lock);
     const struct held *held = held_first(locks, ino);
 
-    while (held != NULL && !(held->is_admitted && held->is_held)) {
+    while (held != nullptr && !(held->is_admitted && held->is_held)) {
         held = held_next(held);
     }
-    return held != NULL;
+    return held != nullptr;
 }

@@ -82,9 +82,9 @@ struct leased_file *leased_locks_find_locked(struct file_locks *locks,
 {
     struct leased_file *file;
 
-    while ((file = leased_locks_peek_locked(locks, ino)) != NULL &&
+    while ((file = leased_locks_peek_locked(locks, ino)) != nullptr &&
            (file->state == LOCKS_CHANGING ||
-            (file->state == LOCKS_DRAINING && file->ranges == NULL))) {
+            (file->state == LOCKS_DRAINING && file->ranges == nullptr))) {
         lock_waits_pause_locked(locks);
     }
     return file;
@@ -117,9 +117,9 @@ void leased_locks_changed_locked(struct file_locks *locks,
                                  struct leased_file *file)
 {
     lock_waits_wake_locked(locks, file->ino);
-    if (file->is_covered && file->ranges == NULL &&
+    if (file->is_covered && file->ranges == nullptr &&
         file->state == LOCKS_LEASED) {
-        if (held_first(locks, file->ino) == NULL &&
+        if (held_first(locks, file->ino) == nullptr &&
             end_cover_locked(locks, file)) {
             remove_locked(locks, file);
             return;
@@ -132,24 +132,26 @@ void leased_locks_changed_locked(struct file_locks *locks,
 bool leased_locks_is_alone_locked(const struct file_locks *locks, uint64_t ino)
 {
     for (const struct file_lock_wait *wait = TAILQ_FIRST(&locks->waits);
-         wait != NULL; wait = TAILQ_NEXT(wait, link)) {
+         wait != nullptr; wait = TAILQ_NEXT(wait, link)) {
         if (wait->lock.ino == ino && wait->is_queued) {
             return false;
         }
     }
-    return locks->n_abandoned == 0 && held_first(locks, ino) == NULL &&
+    return locks->n_abandoned == 0 && held_first(locks, ino) == nullptr &&
            leases_exclude_locks(locks->config.leases, ino);
 }
 
 /* Add an entry for the file if its locks can be covered, or return NULL. */
 static struct leased_file *cover_locked(struct file_locks *locks, uint64_t ino)
 {
-    struct leased_file *file =
-        leased_locks_is_alone_locked(locks, ino) ? malloc(sizeof *file) : NULL;
+    struct leased_file *file = leased_locks_is_alone_locked(locks, ino)
+                                   ? malloc(sizeof *file)
+                                   : nullptr;
 
-    if (file == NULL || !leases_begin_lock_cover(locks->config.leases, ino)) {
+    if (file == nullptr ||
+        !leases_begin_lock_cover(locks->config.leases, ino)) {
         free(file);
-        return NULL;
+        return nullptr;
     }
     *file = (struct leased_file){ .ino = ino,
                                   .state = LOCKS_LEASED,
@@ -166,23 +168,24 @@ static bool is_blocked_locked(const struct file_locks *locks,
 {
     assert(file->state != LOCKS_CHANGING && lock->type != FILE_LOCK_NONE);
     for (const struct file_lock_wait *wait = TAILQ_FIRST(&locks->waits);
-         wait != NULL && &wait->lock != lock; wait = TAILQ_NEXT(wait, link)) {
+         wait != nullptr && &wait->lock != lock;
+         wait = TAILQ_NEXT(wait, link)) {
         const struct lock_range wanted = { .lock = wait->lock };
 
         if (wait->lock.ino == lock->ino &&
-            lock_ranges_find(&wanted, lock) != NULL &&
-            lock_ranges_find(file->ranges, &wait->lock) == NULL) {
+            lock_ranges_find(&wanted, lock) != nullptr &&
+            lock_ranges_find(file->ranges, &wait->lock) == nullptr) {
             return true;
         }
     }
-    return lock_ranges_find(file->ranges, lock) != NULL;
+    return lock_ranges_find(file->ranges, lock) != nullptr;
 }
 
 static bool is_full(const struct leased_file *file)
 {
     size_t n = 0;
 
-    for (const struct lock_range *range = file->ranges; range != NULL;
+    for (const struct lock_range *range = file->ranges; range != nullptr;
          range = range->next) {
         n++;
     }
@@ -206,8 +209,8 @@ int leased_locks_set_locked(struct file_locks *locks,
     struct leased_file *file = leased_locks_find_locked(locks, lock->ino);
     int rc;
 
-    file = file != NULL ? file : cover_locked(locks, lock->ino);
-    if (file == NULL) {
+    file = file != nullptr ? file : cover_locked(locks, lock->ino);
+    if (file == nullptr) {
         return -ERR_NEEDS_SHARD;
     }
     if (file->state == LOCKS_LEASED && may_add(lock) && is_full(file)) {
@@ -216,13 +219,13 @@ int leased_locks_set_locked(struct file_locks *locks,
     }
     if (lock->type != FILE_LOCK_NONE) {
         if (is_blocked_locked(locks, file, lock)) {
-            if (file->ranges == NULL) { /* an earlier request is ready */
+            if (file->ranges == nullptr) { /* an earlier request is ready */
                 leased_locks_changed_locked(locks, file);
             }
             return -EBUSY;
         }
         if (file->view.attr.ino != 0) {
-            if (ret_view == NULL) {
+            if (ret_view == nullptr) {
                 return -ERR_NEEDS_SHARD;
             }
             *ret_view = file->view;
@@ -267,7 +270,7 @@ static bool may_lease_locked(struct file_locks *locks,
     const struct lock_run *run = get_run_locked(locks, lock->ino);
 
     for (const struct file_lock_wait *wait = TAILQ_FIRST(&locks->waits);
-         wait != NULL; wait = TAILQ_NEXT(wait, link)) {
+         wait != nullptr; wait = TAILQ_NEXT(wait, link)) {
         if (wait->lock.ino == lock->ino && wait->is_queued) {
             return &wait->lock == lock && run->length >= RUN_FOR_TURNS;
         }
@@ -279,13 +282,13 @@ void leased_locks_release_locked(struct file_locks *locks,
                                  struct leased_file *file,
                                  bool is_urgent)
 {
-    assert(file->state == LOCKS_LEASED && file->ranges == NULL);
+    assert(file->state == LOCKS_LEASED && file->ranges == nullptr);
     (void)end_cover_locked(locks, file);
     state_move(&machine, &file->state, LOCKS_CHANGING);
     (void)pthread_mutex_unlock(&locks->lock);
     leases_release_locks(locks->config.leases, file->ino, is_urgent);
     (void)pthread_mutex_lock(&locks->lock);
-    assert(file->state == LOCKS_CHANGING && file->ranges == NULL);
+    assert(file->state == LOCKS_CHANGING && file->ranges == nullptr);
     remove_locked(locks, file);
 }
 
@@ -296,7 +299,7 @@ static bool abandon_one_locked(struct file_locks *locks, int64_t until_ms)
     HASH_TABLE_FOR_EACH (link, &locks->own) {
         struct leased_file *file = HASH_ENTRY(link, struct leased_file, link);
 
-        if (file->ranges == NULL && file->state == LOCKS_LEASED &&
+        if (file->ranges == nullptr && file->state == LOCKS_LEASED &&
             file->used_ms <= until_ms) {
             leased_locks_release_locked(locks, file, false);
             return true;
@@ -324,13 +327,13 @@ static struct leased_file *add_locked(struct file_locks *locks, uint64_t ino)
 {
     struct leased_file *file;
 
-    if (leased_locks_peek_locked(locks, ino) != NULL ||
+    if (leased_locks_peek_locked(locks, ino) != nullptr ||
         locks->own.n_entries >= LEASED_FILES_MAX ||
-        held_first(locks, ino) != NULL) {
-        return NULL;
+        held_first(locks, ino) != nullptr) {
+        return nullptr;
     }
     file = calloc(1, sizeof *file);
-    if (file != NULL) {
+    if (file != nullptr) {
         file->ino = ino;
         hash_table_insert(&locks->own, &file->link, hash_u64(ino));
     }
@@ -354,7 +357,7 @@ static void taken(void *context,
     struct file_locks *locks = taking->locks;
 
     LOCK_GUARD(&locks->lock);
-    assert(!taking->is_taken && taking->file->ranges == NULL);
+    assert(!taking->is_taken && taking->file->ranges == nullptr);
     if (session_is_current(locks->config.session, session)) {
         taking->is_taken = true;
         taking->file->view.request_stamp = request_stamp;
@@ -374,7 +377,7 @@ bool leased_locks_acquire(struct file_locks *locks,
     struct taking taking = { .locks = locks };
 
     assert(lock->type != FILE_LOCK_NONE);
-    if (locks->config.leases == NULL) {
+    if (locks->config.leases == nullptr) {
         return false;
     }
     (void)pthread_mutex_lock(&locks->lock);
@@ -382,9 +385,9 @@ bool leased_locks_acquire(struct file_locks *locks,
         (void)abandon_one_locked(locks, INT64_MAX);
     }
     taking.file =
-        may_lease_locked(locks, lock) ? add_locked(locks, lock->ino) : NULL;
+        may_lease_locked(locks, lock) ? add_locked(locks, lock->ino) : nullptr;
     (void)pthread_mutex_unlock(&locks->lock);
-    if (taking.file == NULL) {
+    if (taking.file == nullptr) {
         return false;
     }
     leases_acquire_locks(locks->config.leases, lock->ino, taken, &taking);
@@ -404,11 +407,11 @@ static int record_held_locked(struct file_locks *locks,
 {
     struct held *held = held_get_locked(locks, lock, holder);
 
-    if (held != NULL) {
+    if (held != nullptr) {
         held->is_held = true;
         held_admit_locked(locks, lock); /* granted under the lease */
     }
-    return held != NULL ? 0 : -ENOMEM;
+    return held != nullptr ? 0 : -ENOMEM;
 }
 
 /* Release all this mount's locks on the file at the shard. Errors: -EAGAIN the
@@ -417,7 +420,7 @@ static int release_held_locked(struct file_locks *locks, uint64_t ino)
 {
     struct held *held = held_first(locks, ino);
 
-    while (held != NULL) {
+    while (held != nullptr) {
         if (!held->is_held) {
             held = held_next(held);
         } else if (held_release_locked(locks, ino, held->owner, held->whole) ==
@@ -438,12 +441,12 @@ static int register_locked(struct file_locks *locks,
     int rc = release_held_locked(locks, file->ino);
 
     for (const struct lock_range *range = file->ranges;
-         range != NULL && rc == 0; range = range->next) {
+         range != nullptr && rc == 0; range = range->next) {
         assert(file->state == LOCKS_CHANGING); /* so `range` stays valid */
         rc = record_held_locked(locks, &range->lock, range->holder);
         if (rc == 0) {
             (void)pthread_mutex_unlock(&locks->lock);
-            rc = held_submit(locks, &range->lock, true, NULL);
+            rc = held_submit(locks, &range->lock, true, nullptr);
             (void)pthread_mutex_lock(&locks->lock);
         }
     }
@@ -458,18 +461,18 @@ static void register_waits_locked(struct file_locks *locks,
     struct file_lock_wait *wait = TAILQ_FIRST(&locks->waits);
     int rc = -EBUSY;
 
-    while (wait != NULL && rc == -EBUSY) {
+    while (wait != nullptr && rc == -EBUSY) {
         const Gabion__LockFile lock = wait->lock;
 
         if (lock.ino != file->ino || wait->is_queued ||
-            lock_ranges_find(file->ranges, &lock) == NULL) {
+            lock_ranges_find(file->ranges, &lock) == nullptr) {
             wait = TAILQ_NEXT(wait, link);
             continue;
         }
         /* It is granted only if the session, with its locks, ends meanwhile. */
         wait->is_queued = true;
         (void)pthread_mutex_unlock(&locks->lock);
-        rc = held_submit(locks, &lock, true, NULL);
+        rc = held_submit(locks, &lock, true, nullptr);
         (void)pthread_mutex_lock(&locks->lock);
         if (rc == 0) {
             rc = record_held_locked(locks, &lock, wait->holder);
@@ -482,7 +485,7 @@ static void register_waits_locked(struct file_locks *locks,
 /* Fence the holders of the file's locks. */
 static void lose_locked(struct file_locks *locks, struct leased_file *file)
 {
-    for (const struct lock_range *range = file->ranges; range != NULL;
+    for (const struct lock_range *range = file->ranges; range != nullptr;
          range = range->next) {
         lost_locks_add_locked(locks, &range->lock, range->holder);
     }
@@ -535,19 +538,19 @@ int file_locks_recalled(struct file_locks *locks, uint64_t ino)
     struct leased_file *file;
 
     /* The returns of several leases may need the same covered locks. */
-    while ((file = leased_locks_peek_locked(locks, ino)) != NULL &&
+    while ((file = leased_locks_peek_locked(locks, ino)) != nullptr &&
            (file->is_covered || file->is_registering) &&
            file->state != LOCKS_LEASED) {
         lock_waits_pause_locked(locks);
     }
-    if (file != NULL && file->state == LOCKS_LEASED) {
+    if (file != nullptr && file->state == LOCKS_LEASED) {
         int64_t until_ms = clock_mono_ms() +
                            (get_run_locked(locks, ino)->length >= RUN_FOR_TURNS
                                 ? DRAIN_IN_TURNS_MS
                                 : DRAIN_MS);
 
         state_move(&machine, &file->state, LOCKS_DRAINING);
-        while (file->ranges != NULL &&
+        while (file->ranges != nullptr &&
                clock_cond_wait(&locks->changed, &locks->lock, until_ms)) {
         }
         state_move(&machine, &file->state, LOCKS_CHANGING);

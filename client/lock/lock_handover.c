@@ -38,7 +38,7 @@ static void save_owners_locked(const struct file_locks *locks,
                                struct arena *arena,
                                Gabion__SavedLocks *saved)
 {
-    for (const struct held *held = held_first(locks, ino); held != NULL;
+    for (const struct held *held = held_first(locks, ino); held != nullptr;
          held = held_next(held)) {
         if (held->holder == holder && held->is_held) {
             save_held(held, SAVED_ADD(arena, saved, held, saved_lock_owner));
@@ -65,11 +65,12 @@ int file_locks_save(struct file_locks *locks,
     const struct leased_file *file = leased_locks_peek_locked(locks, ino);
     Gabion__SavedLocks *saved = SAVED_NEW(arena, saved_locks);
 
-    if (file != NULL && file->state != LOCKS_LEASED) {
+    if (file != nullptr && file->state != LOCKS_LEASED) {
         return -EAGAIN;
     }
-    for (const struct lock_range *range = file != NULL ? file->ranges : NULL;
-         range != NULL; range = range->next) {
+    for (const struct lock_range *range = file != nullptr ? file->ranges
+                                                          : nullptr;
+         range != nullptr; range = range->next) {
         if (range->holder == holder) {
             *SAVED_ADD(arena, saved, leased, lock_file) = range->lock;
         }
@@ -86,9 +87,9 @@ static int load_leased_locked(struct file_locks *locks,
 {
     struct leased_file *file = leased_locks_peek_locked(locks, lock.ino);
 
-    if (file == NULL) {
+    if (file == nullptr) {
         file = malloc(sizeof *file);
-        if (file == NULL ||
+        if (file == nullptr ||
             leases_load_lock_cover(locks->config.leases, lock.ino) != 0) {
             free(file);
             return -ENOMEM;
@@ -113,7 +114,7 @@ static int load_held_locked(struct file_locks *locks,
                                     .whole = saved->whole };
     struct held *held = held_get_locked(locks, &lock, holder);
 
-    if (held == NULL) {
+    if (held == nullptr) {
         return -ENOMEM;
     }
     held->is_held = true;
@@ -129,7 +130,7 @@ int file_locks_load(struct file_locks *locks,
 {
     int rc = 0;
 
-    if (saved == NULL) {
+    if (saved == nullptr) {
         return 0;
     }
     LOCK_GUARD(&locks->lock);
@@ -166,8 +167,8 @@ static void list_held_locked(const struct file_locks *locks,
                              struct arena *arena,
                              Gabion__SavedFileLocks *saved)
 {
-    for (const struct held *held = held_first(locks, saved->ino); held != NULL;
-         held = held_next(held)) {
+    for (const struct held *held = held_first(locks, saved->ino);
+         held != nullptr; held = held_next(held)) {
         bool is_certain = held->is_held && !held->is_releasing;
         Gabion__SavedLock *lock;
 
@@ -175,7 +176,7 @@ static void list_held_locked(const struct file_locks *locks,
             continue;
         }
         lock = SAVED_ADD(arena, saved, lock, saved_lock);
-        if (held->holder != NULL && (is_certain || !held->is_for_append)) {
+        if (held->holder != nullptr && (is_certain || !held->is_for_append)) {
             lock->handle = held->holder->handle;
         }
         lock->is_for_append = held->is_for_append;
@@ -186,7 +187,7 @@ static void list_held_locked(const struct file_locks *locks,
 
 void file_locks_record_locked(struct file_locks *locks, uint64_t ino)
 {
-    if (locks->config.ledger == NULL) {
+    if (locks->config.ledger == nullptr) {
         return;
     }
     const struct leased_file *file = leased_locks_peek_locked(locks, ino);
@@ -197,8 +198,8 @@ void file_locks_record_locked(struct file_locks *locks, uint64_t ino)
 
     saved.ino = ino;
     for (struct lock_range *range =
-             file != NULL && !file->is_lost ? file->ranges : NULL;
-         range != NULL; range = range->next) {
+             file != nullptr && !file->is_lost ? file->ranges : nullptr;
+         range != nullptr; range = range->next) {
         lock = SAVED_ADD(&arena, &saved, lock, saved_lock);
         lock->handle = range->holder->handle;
         lock->is_for_append =
@@ -224,7 +225,7 @@ void file_locks_record_locked(struct file_locks *locks, uint64_t ino)
 
 void file_locks_record(struct file_locks *locks, uint64_t ino)
 {
-    if (locks->config.ledger != NULL) {
+    if (locks->config.ledger != nullptr) {
         LOCK_GUARD(&locks->lock);
         file_locks_record_locked(locks, ino);
     }
@@ -266,7 +267,7 @@ int file_locks_load_closed(struct file_locks *locks,
     for (size_t i = 0; i < saved->n_lock; i++) {
         struct held *held = malloc(sizeof *held);
 
-        if (held == NULL) {
+        if (held == nullptr) {
             return -ENOMEM;
         }
         *held = (struct held){ .ino = saved->ino,
@@ -283,7 +284,7 @@ int file_locks_load_closed(struct file_locks *locks,
 void file_locks_pause(struct file_locks *locks)
 {
     worker_stop(&locks->retrier);
-    locks->retrier = (struct worker){ .name = NULL };
+    locks->retrier = (struct worker){ .name = nullptr };
 }
 
 int file_locks_resume(struct file_locks *locks)

@@ -29,11 +29,11 @@ static bool conflicts(const Gabion__LockFile *other,
 const struct lock_range *lock_ranges_find(const struct lock_range *ranges,
                                           const Gabion__LockFile *lock)
 {
-    const struct lock_range *found = NULL;
+    const struct lock_range *found = nullptr;
 
-    for (; ranges != NULL; ranges = ranges->next) {
+    for (; ranges != nullptr; ranges = ranges->next) {
         if (conflicts(&ranges->lock, lock) &&
-            (found == NULL || ranges->lock.first < found->lock.first)) {
+            (found == nullptr || ranges->lock.first < found->lock.first)) {
             found = ranges;
         }
     }
@@ -43,11 +43,11 @@ const struct lock_range *lock_ranges_find(const struct lock_range *ranges,
 bool lock_ranges_replaces(const struct lock_range *ranges,
                           const Gabion__LockFile *lock)
 {
-    while (ranges != NULL && !(is_same_owner(&ranges->lock, lock) &&
-                               overlap(&ranges->lock, lock))) {
+    while (ranges != nullptr && !(is_same_owner(&ranges->lock, lock) &&
+                                  overlap(&ranges->lock, lock))) {
         ranges = ranges->next;
     }
-    return ranges != NULL;
+    return ranges != nullptr;
 }
 
 static void remove_at(struct lock_range **place)
@@ -71,7 +71,7 @@ static int cut(struct lock_range *range, const Gabion__LockFile *lock)
     if (range->lock.last > lock->last) {
         struct lock_range *rest = malloc(sizeof *rest);
 
-        if (rest == NULL) {
+        if (rest == nullptr) {
             return -ENOMEM;
         }
         *rest = *range;
@@ -88,9 +88,9 @@ int lock_ranges_set(struct lock_range **ranges,
 {
     struct lock_range *fresh = malloc(sizeof *fresh);
     Gabion__LockFile merged = *lock;
-    int rc = fresh != NULL ? 0 : -ENOMEM;
+    int rc = fresh != nullptr ? 0 : -ENOMEM;
 
-    for (struct lock_range **place = ranges; rc == 0 && *place != NULL;) {
+    for (struct lock_range **place = ranges; rc == 0 && *place != nullptr;) {
         const Gabion__LockFile *old = &(*place)->lock;
         bool is_own = is_same_owner(old, lock);
         bool is_covered = old->first >= lock->first && old->last <= lock->last;
@@ -118,7 +118,7 @@ int lock_ranges_set(struct lock_range **ranges,
 
 void lock_ranges_clear(struct lock_range **ranges)
 {
-    while (*ranges != NULL) {
+    while (*ranges != nullptr) {
         remove_at(ranges);
     }
 }
@@ -126,7 +126,7 @@ void lock_ranges_clear(struct lock_range **ranges)
 void lock_ranges_drop_holder(struct lock_range **ranges,
                              const struct file_lock_holder *holder)
 {
-    while (*ranges != NULL) {
+    while (*ranges != nullptr) {
         if ((*ranges)->holder == holder) {
             remove_at(ranges);
         } else {
@@ -137,7 +137,7 @@ void lock_ranges_drop_holder(struct lock_range **ranges,
 
 void lock_ranges_drop_owner(struct lock_range **ranges, uint64_t owner)
 {
-    while (*ranges != NULL) {
+    while (*ranges != nullptr) {
         if ((*ranges)->lock.owner == owner && !(*ranges)->lock.whole) {
             remove_at(ranges);
         } else {

@@ -7,8 +7,8 @@
 
 void lock_scope_init(struct lock_scope *scope)
 {
-    *scope = (struct lock_scope){ .ranges = NULL };
-    (void)pthread_mutex_init(&scope->lock, NULL);
+    *scope = (struct lock_scope){ .ranges = nullptr };
+    (void)pthread_mutex_init(&scope->lock, nullptr);
 }
 
 void lock_scope_close(struct lock_scope *scope)
@@ -27,12 +27,12 @@ void lock_scope_set(struct lock_scope *scope,
         range.type = FILE_LOCK_NONE;
     }
     LOCK_GUARD(&scope->lock);
-    if (scope->ranges == NULL) {
+    if (scope->ranges == nullptr) {
         scope->writer = writer;
     } else if (range.type != FILE_LOCK_NONE) {
         scope->writer.thread = writer.thread;
     }
-    if (lock_ranges_set(&scope->ranges, &range, NULL) != 0) {
+    if (lock_ranges_set(&scope->ranges, &range, nullptr) != 0) {
         log_error("out of memory: an unlock may not wait for the nodes "
                   "ino=%#llx",
                   (unsigned long long)lock->ino);
@@ -45,8 +45,8 @@ bool lock_scope_is_ended_by(struct lock_scope *scope,
 {
     LOCK_GUARD(&scope->lock);
     *ret_writer = scope->writer;
-    if (lock == NULL) {
-        return scope->ranges != NULL;
+    if (lock == nullptr) {
+        return scope->ranges != nullptr;
     }
     return lock->type != FILE_LOCK_EXCLUSIVE &&
            lock_ranges_replaces(scope->ranges, lock);
@@ -58,7 +58,7 @@ void lock_scope_save(struct lock_scope *scope,
 {
     LOCK_GUARD(&scope->lock);
     saved->scope_thread = scope->writer.thread;
-    for (const struct lock_range *range = scope->ranges; range != NULL;
+    for (const struct lock_range *range = scope->ranges; range != nullptr;
          range = range->next) {
         *SAVED_ADD(arena, saved, scope, lock_file) = range->lock;
         saved->scope[saved->n_scope - 1]->base.n_unknown_fields = 0;

@@ -37,7 +37,7 @@ struct file_lock_wait *lock_waits_find_locked(const struct file_locks *locks,
 {
     struct file_lock_wait *wait = TAILQ_FIRST(&locks->waits);
 
-    while (wait != NULL && &wait->lock != lock) {
+    while (wait != nullptr && &wait->lock != lock) {
         wait = TAILQ_NEXT(wait, link);
     }
     return wait;
@@ -45,8 +45,8 @@ struct file_lock_wait *lock_waits_find_locked(const struct file_locks *locks,
 
 void lock_waits_unqueue_locked(struct file_locks *locks, uint64_t ino)
 {
-    for (struct file_lock_wait *wait = TAILQ_FIRST(&locks->waits); wait != NULL;
-         wait = TAILQ_NEXT(wait, link)) {
+    for (struct file_lock_wait *wait = TAILQ_FIRST(&locks->waits);
+         wait != nullptr; wait = TAILQ_NEXT(wait, link)) {
         if (ino == 0 || wait->lock.ino == ino) {
             wait->is_queued = false;
             wait->due_ms = 0;
@@ -56,8 +56,8 @@ void lock_waits_unqueue_locked(struct file_locks *locks, uint64_t ino)
 
 void lock_waits_wake_locked(struct file_locks *locks, uint64_t ino)
 {
-    for (struct file_lock_wait *wait = TAILQ_FIRST(&locks->waits); wait != NULL;
-         wait = TAILQ_NEXT(wait, link)) {
+    for (struct file_lock_wait *wait = TAILQ_FIRST(&locks->waits);
+         wait != nullptr; wait = TAILQ_NEXT(wait, link)) {
         if (wait->lock.ino == ino) {
             wait->due_ms = 0;
             worker_wake(&locks->retrier);
@@ -82,7 +82,7 @@ static const struct file_lock_wait *find_earlier(
             return other;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Whether `owner`, which blocks `wait`, is itself waiting for the owner of
@@ -96,8 +96,8 @@ static bool is_deadlock(struct file_locks *locks,
         const struct file_lock_wait *other = find_earlier(locks, wait, owner);
         Gabion__LockFile found;
 
-        if (other == NULL ||
-            file_locks_find(locks, &other->lock, &found, NULL) != 0) {
+        if (other == nullptr ||
+            file_locks_find(locks, &other->lock, &found, nullptr) != 0) {
             return false;
         }
         owner = found.owner;
@@ -175,7 +175,7 @@ static void leave_queues(struct file_locks *locks)
 
         lock->type = FILE_LOCK_NONE;
         lock->ends_wait = true;
-        if (held_submit(locks, lock, false, NULL) == 0) {
+        if (held_submit(locks, lock, false, nullptr) == 0) {
             file_locks_record_place(locks, lock, false);
             *lock = locks->abandoned[--locks->n_abandoned];
         }
@@ -213,7 +213,7 @@ static int64_t serve_waits_locked(struct file_locks *locks)
     struct file_lock_wait *next = TAILQ_FIRST(&locks->waits);
     int64_t delay_ms = TICK_MS;
 
-    while (next != NULL && !worker_is_stopping(&locks->retrier)) {
+    while (next != nullptr && !worker_is_stopping(&locks->retrier)) {
         struct file_lock_wait *wait = next;
         struct file_lock_grant view;
         int rc = serve_locked(locks, wait, &view);
@@ -234,17 +234,17 @@ static struct held *find_unreleased_locked(struct file_locks *locks)
     int64_t now_ms = clock_mono_ms();
 
     if (locks->n_unreleased == 0) {
-        return NULL;
+        return nullptr;
     }
     HASH_TABLE_FOR_EACH (link, &locks->held) {
         struct held *held = HASH_ENTRY(link, struct held, link);
 
-        if (held->holder == NULL && held->is_held && !held->is_releasing &&
+        if (held->holder == nullptr && held->is_held && !held->is_releasing &&
             now_ms >= held->due_ms) {
             return held;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static void retry_releases_locked(struct file_locks *locks)
@@ -252,7 +252,7 @@ static void retry_releases_locked(struct file_locks *locks)
     struct held *held;
 
     while (!worker_is_stopping(&locks->retrier) &&
-           (held = find_unreleased_locked(locks)) != NULL) {
+           (held = find_unreleased_locked(locks)) != nullptr) {
         uint64_t ino = held->ino;
 
         held_release_closed_locked(locks, held);
@@ -270,7 +270,7 @@ int64_t lock_waits_step(void *context)
     LOCK_GUARD(&locks->lock);
     inode_table_watch_recalls(locks->config.inodes, !TAILQ_EMPTY(&locks->waits)
                                                         ? &locks->retrier
-                                                        : NULL);
+                                                        : nullptr);
     delay_ms = serve_waits_locked(locks);
     retry_releases_locked(locks);
     trim_ms = leased_locks_trim_locked(locks);
@@ -283,14 +283,14 @@ int64_t lock_waits_step(void *context)
 
 void file_locks_stop(struct file_locks *locks)
 {
-    if (locks == NULL) {
+    if (locks == nullptr) {
         return;
     }
     worker_stop(&locks->retrier);
-    inode_table_watch_recalls(locks->config.inodes, NULL);
+    inode_table_watch_recalls(locks->config.inodes, nullptr);
     LOCK_GUARD(&locks->lock);
     while (!TAILQ_EMPTY(&locks->waits)) {
-        end_wait_locked(locks, TAILQ_FIRST(&locks->waits), -EINTR, NULL);
+        end_wait_locked(locks, TAILQ_FIRST(&locks->waits), -EINTR, nullptr);
     }
 }
 

@@ -26,8 +26,8 @@
 
 struct file *file_locks_find_file(const struct file_locks *locks, uint64_t ino)
 {
-    return locks->config.files != NULL ? file_find(locks->config.files, ino)
-                                       : NULL;
+    return locks->config.files != nullptr ? file_find(locks->config.files, ino)
+                                          : nullptr;
 }
 
 void lost_locks_add_locked(struct file_locks *locks,
@@ -52,7 +52,7 @@ void lost_locks_add_locked(struct file_locks *locks,
                   "ino=%#llx",
                   (unsigned long long)lock->ino);
     }
-    if (file != NULL) {
+    if (file != nullptr) {
         file_fence(file);
         file_put(file);
     }
@@ -67,8 +67,8 @@ void lost_locks_close_locked(struct file_locks *locks,
         struct lost_lock *lost = &locks->lost[i];
 
         if (lost->ino == ino &&
-            (holder != NULL ? lost->holder == holder
-                            : !lost->whole && lost->owner == owner)) {
+            (holder != nullptr ? lost->holder == holder
+                               : !lost->whole && lost->owner == owner)) {
             *lost = locks->lost[--locks->n_lost];
             (void)pthread_cond_broadcast(&locks->changed);
         }
@@ -125,16 +125,16 @@ static bool has_live_locked(const struct file_locks *locks,
                             uint64_t ino,
                             const struct file_lock_holder *holder)
 {
-    const struct lock_range *range = file != NULL ? file->ranges : NULL;
+    const struct lock_range *range = file != nullptr ? file->ranges : nullptr;
     const struct held *held = held_first(locks, ino);
 
-    while (range != NULL && range->holder != holder) {
+    while (range != nullptr && range->holder != holder) {
         range = range->next;
     }
-    while (held != NULL && !(held->is_held && held->holder == holder)) {
+    while (held != nullptr && !(held->is_held && held->holder == holder)) {
         held = held_next(held);
     }
-    return range != NULL || held != NULL;
+    return range != nullptr || held != nullptr;
 }
 
 int file_locks_check_change(struct file_locks *locks,
@@ -145,7 +145,7 @@ int file_locks_check_change(struct file_locks *locks,
     int64_t until_ms;
     bool is_fenced;
 
-    if (holder != NULL && holder->is_lost) {
+    if (holder != nullptr && holder->is_lost) {
         return -EIO;
     }
     if (locks->n_lost == 0) {
@@ -154,7 +154,7 @@ int file_locks_check_change(struct file_locks *locks,
     until_ms = clock_mono_ms() + RELEASE_WAIT_MS;
     LOCK_GUARD(&locks->lock);
     is_fenced = has_lost_locked(locks, ino) &&
-                (holder == NULL || is_writeback ||
+                (holder == nullptr || is_writeback ||
                  !has_live_locked(locks, leased_locks_find_locked(locks, ino),
                                   ino, holder));
     while (is_fenced && !is_writeback &&
@@ -197,8 +197,8 @@ static bool changes_journal(struct file_locks *locks, const Gabion__Op *op)
 bool file_locks_is_fenced(struct file_locks *locks, const Gabion__Op *op)
 {
     uint64_t ino = session_op_changed_ino(op);
-    struct file *file = ino != 0 ? file_locks_find_file(locks, ino) : NULL;
-    bool is_fenced = file != NULL && file_is_fenced(file);
+    struct file *file = ino != 0 ? file_locks_find_file(locks, ino) : nullptr;
+    bool is_fenced = file != nullptr && file_is_fenced(file);
 
     file_put(file);
     return is_fenced || changes_journal(locks, op);

@@ -49,7 +49,8 @@ static int read_source(struct meta_client *meta,
         info->content_version != op->source_version) {
         return -EIDRM;
     }
-    return info->layout != NULL && info->layout->error == 0 ? 0 : -EOPNOTSUPP;
+    return info->layout != nullptr && info->layout->error == 0 ? 0
+                                                               : -EOPNOTSUPP;
 }
 
 /* The end of the part of the source's range that the layout describes. */
@@ -144,7 +145,7 @@ int borrow_lend(struct session *session,
 {
     Gabion__LendObjects body = GABION__LEND_OBJECTS__INIT;
     Gabion__Op op = session_op(&body.base);
-    struct session_result result = { NULL, NULL };
+    struct session_result result = { nullptr, nullptr };
     int rc;
 
     body.borrower = borrower;
@@ -202,7 +203,7 @@ int borrow_layout(struct meta_client *meta,
         return -EOPNOTSUPP;
     }
     borrow = calloc(1, sizeof *borrow);
-    if (borrow == NULL) {
+    if (borrow == nullptr) {
         return -ENOMEM;
     }
     prepared.length = end - op->source_offset;
@@ -228,7 +229,7 @@ int borrow_extents(struct meta_client *meta,
                    Gabion__Clone *op,
                    struct borrow **ret_borrow)
 {
-    Gabion__InspectReply *reply = NULL;
+    Gabion__InspectReply *reply = nullptr;
     int rc;
 
     if (op->length < BORROW_LENGTH_MIN) {
@@ -242,15 +243,15 @@ int borrow_extents(struct meta_client *meta,
     if (rc == 0) {
         (*ret_borrow)->reply = reply;
     } else {
-        gabion__inspect_reply__free_unpacked(reply, NULL);
+        gabion__inspect_reply__free_unpacked(reply, nullptr);
     }
     return rc;
 }
 
 void borrow_free(struct borrow *borrow)
 {
-    if (borrow != NULL) {
-        gabion__inspect_reply__free_unpacked(borrow->reply, NULL);
+    if (borrow != nullptr) {
+        gabion__inspect_reply__free_unpacked(borrow->reply, nullptr);
         free(borrow);
     }
 }

@@ -100,14 +100,15 @@ void call_note_report(struct ledger *ledger, uint64_t ino)
 
     call_step_set(STEP_REPORT);
     describe(ino, &step);
-    ledger_put_all(call.id != 0 ? ledger : NULL, &step.record, 1);
+    ledger_put_all(call.id != 0 ? ledger : nullptr, &step.record, 1);
 }
 
 /* ---------------------------------------------------------------- repeating */
 
 int call_step_load(struct session *session, const Gabion__SavedOutcome *saved)
 {
-    struct inherited_step step = { saved->id, saved->step, saved->value, NULL };
+    struct inherited_step step = { saved->id, saved->step, saved->value,
+                                   nullptr };
     int rc = ARRAY_GROW(&session->steps, session->n_steps);
 
     if (rc == 0) {
@@ -128,13 +129,13 @@ static struct inherited_step *find_locked(const struct session *session,
             return &session->steps[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 bool call_step_is_inherited(struct session *session, enum call_step step)
 {
     LOCK_GUARD(&session->lock);
-    return find_locked(session, step) != NULL;
+    return find_locked(session, step) != nullptr;
 }
 
 uint64_t call_step_inherited_value(struct session *session, enum call_step step)
@@ -146,7 +147,7 @@ uint64_t call_step_inherited_value(struct session *session, enum call_step step)
     }
     LOCK_GUARD(&session->lock);
     found = find_locked(session, step);
-    return found != NULL ? found->value : 0;
+    return found != nullptr ? found->value : 0;
 }
 
 static bool take_inherited(struct session *session,
@@ -156,11 +157,11 @@ static bool take_inherited(struct session *session,
     LOCK_GUARD(&session->lock);
     struct inherited_step *found = find_locked(session, step);
 
-    if (found != NULL) {
+    if (found != nullptr) {
         *ret_step = *found;
         *found = session->steps[--session->n_steps];
     }
-    return found != NULL;
+    return found != nullptr;
 }
 
 int call_step_begin(struct session *session, enum call_step step)

@@ -43,7 +43,7 @@ unsigned mount_overlap_load_device(uint64_t cluster, const char *mountpoint)
     length = readlinkat(dirfd(dir), name_of(cluster, mountpoint, "").text,
                         number, sizeof number - 1);
     (void)closedir(dir);
-    return length > 0 ? (unsigned)strtoul(number, NULL, 10) : 0;
+    return length > 0 ? (unsigned)strtoul(number, nullptr, 10) : 0;
 }
 
 int mount_overlap_store_device(uint64_t cluster,

@@ -40,7 +40,7 @@ static void send_batch(struct meta_client *meta,
                        size_t n)
 {
     Gabion__InodeQuery *queries[INSPECT_QUERIES_MAX];
-    Gabion__InspectReply *reply = NULL;
+    Gabion__InspectReply *reply = nullptr;
     int rc;
 
     for (size_t i = 0; i < n; i++) {
@@ -51,10 +51,10 @@ static void send_batch(struct meta_client *meta,
         batch[i]->rc = rc != 0 ? rc : -reply->info[i]->error;
         if (batch[i]->rc == 0) {
             batch[i]->info = reply->info[i];
-            reply->info[i] = NULL; /* protobuf-c frees only the others */
+            reply->info[i] = nullptr; /* protobuf-c frees only the others */
         }
     }
-    gabion__inspect_reply__free_unpacked(reply, NULL);
+    gabion__inspect_reply__free_unpacked(reply, nullptr);
 }
 
 /* Send the query of `own` and the others that are queued. Drops the lock while
@@ -72,7 +72,7 @@ static void send_queued_locked(struct inspect_queue *queue,
         next->state = WAITER_SENT;
         batch[n++] = next;
         next = TAILQ_FIRST(&shard->waiters);
-    } while (next != NULL && n < INSPECT_QUERIES_MAX);
+    } while (next != nullptr && n < INSPECT_QUERIES_MAX);
     shard->n_in_flight++;
     (void)pthread_mutex_unlock(&queue->lock);
 

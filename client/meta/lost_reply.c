@@ -32,10 +32,10 @@ int lost_reply_probe(struct session *session,
                                           .ops = list,
                                           .n_ops = probe->n,
                                           .deadline_ms = deadline_ms };
-    Gabion__SubmitReply *reply = NULL;
+    Gabion__SubmitReply *reply = nullptr;
     int rc;
 
-    if (ops == NULL) {
+    if (ops == nullptr) {
         return -ENOMEM;
     }
     for (size_t i = 0; i < probe->n; i++) {
@@ -50,7 +50,7 @@ int lost_reply_probe(struct session *session,
             rc == 0 ? outcome_of(reply->result[i]) : COMMIT_FORGOTTEN;
     }
     probe->length = rc == 0 && probe->n > 0 ? reply->result[0]->length : 0;
-    gabion__submit_reply__free_unpacked(reply, NULL);
+    gabion__submit_reply__free_unpacked(reply, nullptr);
     free(ops);
     return rc == -ESTALE ? 0 : rc;
 }
@@ -212,7 +212,7 @@ void commit_ticket_unref(struct commit_ticket *ticket)
 {
     bool is_last;
 
-    if (ticket == NULL) {
+    if (ticket == nullptr) {
         return;
     }
     (void)pthread_mutex_lock(&ticket->session->lock);
@@ -291,7 +291,7 @@ static int resolve_all_locked(struct session *session,
     struct commit_ticket *ticket = LIST_FIRST(&shard->tickets);
     int rc = 0;
 
-    while (rc == 0 && ticket != NULL) {
+    while (rc == 0 && ticket != nullptr) {
         enum commit_outcome outcome;
 
         /* A ticket leaves the list before it is freed.
@@ -317,7 +317,7 @@ int commit_ticket_new(struct session *session,
 {
     struct session_shard *state = &session->shards[shard];
     struct commit_ticket *ticket = malloc(sizeof *ticket);
-    int rc = ticket != NULL ? session_attach(session, shard, 0) : -ENOMEM;
+    int rc = ticket != nullptr ? session_attach(session, shard, 0) : -ENOMEM;
 
     LOCK_GUARD(&session->lock);
     if (rc == 0) {
@@ -386,7 +386,7 @@ int commit_ticket_load(struct session *session,
     struct session_shard *shard = &session->shards[saved->shard];
     struct commit_ticket *ticket = malloc(sizeof *ticket);
 
-    if (ticket == NULL) {
+    if (ticket == nullptr) {
         return -ENOMEM;
     }
     *ticket = (struct commit_ticket){ .session = session,
@@ -438,7 +438,7 @@ int lost_reply_resolve(struct session *session,
     Gabion__Attr attr;
     int rc = -EIO;
 
-    assert(op->session != 0 && ret_result->reply == NULL);
+    assert(op->session != 0 && ret_result->reply == nullptr);
     if (created_by(op) != 0) {
         /* A missing inode may have been created, removed and freed. */
         rc = meta_client_get_attr(session->config.meta, created_by(op),

@@ -115,7 +115,7 @@ bool meta_call_conclude(struct shard_routes *routes,
                   shot->call.method->path, shot->call.shard, shot->target.node,
                   err_text(shot->rc), detail);
     }
-    shot->reply = shot->rc == 0 ? rpc_call_take_reply(&shot->rpc) : NULL;
+    shot->reply = shot->rc == 0 ? rpc_call_take_reply(&shot->rpc) : nullptr;
     shot->is_done = !is_transient(shot->rc);
     rpc_call_clear(&shot->rpc);
     return at_once;
@@ -126,7 +126,7 @@ void meta_call_start(struct meta_caller *caller,
                      struct meta_scatter_call *shot,
                      int64_t deadline_ms)
 {
-    assert(!shot->is_done && shot->reply == NULL);
+    assert(!shot->is_done && shot->reply == nullptr);
     assert(shot->call.request->descriptor == shot->call.method->request_type);
     shard_routes_pick(caller->routes, shot->call.shard, &shot->target);
     shot->call.attempts++;
@@ -277,14 +277,14 @@ int meta_call_run(struct meta_caller *caller,
                             : caller->hard         ? INT64_MAX
                                            : begin_ms + caller->timeout_ms;
 
-    while (queue != NULL && !is_refused(caller, call)) {
+    while (queue != nullptr && !is_refused(caller, call)) {
         int64_t deadline_ms = clock_mono_ms() + ATTEMPT_MS;
         bool at_once =
             run_round(caller, queue, &shot, 1, retry_state.attempt_timeout_ms,
                       MIN(deadline_ms, timeout_at_ms));
         int rc = shot.rc;
 
-        assert((rc == 0) == (shot.reply != NULL));
+        assert((rc == 0) == (shot.reply != nullptr));
         assert(shot.call.attempts > call->attempts);
         call->attempts = shot.call.attempts;
         *ret_reply = shot.reply;
@@ -305,7 +305,7 @@ int meta_call_run(struct meta_caller *caller,
             return -EHOSTUNREACH;
         }
     }
-    return queue != NULL ? -EIO : -ENOMEM;
+    return queue != nullptr ? -EIO : -ENOMEM;
 }
 
 /* ------------------------------------------------------------ many at once */
@@ -316,15 +316,16 @@ void meta_call_scatter(struct meta_caller *caller,
                        int64_t deadline_ms)
 {
     struct rpc_queue *queue = rpc_client_thread_queue(caller->rpc);
-    struct backoff backoff = { deadline_ms, PAUSE_MIN_MS, PAUSE_MAX_MS, NULL };
+    struct backoff backoff = { deadline_ms, PAUSE_MIN_MS, PAUSE_MAX_MS,
+                               nullptr };
     size_t n_done = 0; /* the calls before this one are done */
 
     for (size_t i = 0; i < n; i++) {
         shots[i].rc = -ENOMEM;
-        shots[i].reply = NULL;
-        shots[i].is_done = queue == NULL;
+        shots[i].reply = nullptr;
+        shots[i].is_done = queue == nullptr;
     }
-    for (bool is_first = true; queue != NULL && n > 0; is_first = false) {
+    for (bool is_first = true; queue != nullptr && n > 0; is_first = false) {
         bool at_once =
             run_round(caller, queue, shots, n, META_PATIENCE_MS, deadline_ms);
 
@@ -337,7 +338,7 @@ void meta_call_scatter(struct meta_caller *caller,
         }
     }
     for (size_t i = 0; i < n; i++) {
-        assert((shots[i].rc == 0) == (shots[i].reply != NULL));
+        assert((shots[i].rc == 0) == (shots[i].reply != nullptr));
         shots[i].rc = last_error(shots[i].rc);
     }
 }

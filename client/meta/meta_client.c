@@ -58,7 +58,7 @@ int meta_client_new(const struct meta_client_config *config,
     struct meta_client *client = calloc(1, sizeof *client);
     int rc;
 
-    if (client == NULL) {
+    if (client == nullptr) {
         return -ENOMEM;
     }
     client->cluster = config->map->id;
@@ -78,7 +78,7 @@ int meta_client_new(const struct meta_client_config *config,
 
 void meta_client_free(struct meta_client *client)
 {
-    if (client != NULL) {
+    if (client != nullptr) {
         shard_routes_free(client->caller.routes);
         free(client);
     }
@@ -140,7 +140,7 @@ bool meta_client_should_repeat(const struct meta_client *client,
 
 bool meta_client_is_interrupted(const struct meta_client *client)
 {
-    return client->caller.is_interrupted != NULL &&
+    return client->caller.is_interrupted != nullptr &&
            client->caller.is_interrupted();
 }
 
@@ -175,7 +175,7 @@ int meta_client_await_slots(const struct meta_client *client,
     int64_t end_ms;
     int rc = 0;
 
-    if (client->fetch_map != NULL) {
+    if (client->fetch_map != nullptr) {
         client->fetch_map(client->fetch_context);
     }
     end_ms = clock_mono_ms() + SLOTS_MS;
@@ -194,14 +194,14 @@ static int run_call(struct meta_client *client,
                     struct meta_call *call,
                     void *ret_reply)
 {
-    ProtobufCMessage *reply = NULL;
+    ProtobufCMessage *reply = nullptr;
     int rc = meta_call_run(&client->caller, call, &reply);
 
     if (rc == 0 && !meta_reply_accept(client, call->request, reply)) {
-        protobuf_c_message_free_unpacked(reply, NULL);
+        protobuf_c_message_free_unpacked(reply, nullptr);
         rc = -EPROTO;
     }
-    reply = rc == 0 ? reply : NULL;
+    reply = rc == 0 ? reply : nullptr;
     memcpy(ret_reply, &reply, sizeof(ProtobufCMessage *));
     return rc;
 }
@@ -215,7 +215,7 @@ static void *field_of(ProtobufCMessage *request,
         protobuf_c_message_descriptor_get_field_by_name(request->descriptor,
                                                         name);
 
-    return field != NULL ? (char *)request + field->offset : (void *)unused;
+    return field != nullptr ? (char *)request + field->offset : (void *)unused;
 }
 
 /* Send a read request to its shard, after attaching the session for `ino`. Sets
@@ -233,7 +233,7 @@ static int read_once(struct meta_client *client,
     call.request = request;
     *(uint64_t *)field_of(request, "cluster", &unused) = client->cluster;
     *(uint32_t *)field_of(request, "shard", &unused) = call.shard;
-    if (client->attach != NULL) {
+    if (client->attach != nullptr) {
         rc = client->attach(client->context, call.shard, ino,
                             field_of(request, "session", &unused));
     }
@@ -323,7 +323,7 @@ int meta_client_lookup(struct meta_client *client,
             return rc;
         }
         attr = attr_copy(reply->attr);
-        gabion__attr_reply__free_unpacked(reply, NULL);
+        gabion__attr_reply__free_unpacked(reply, nullptr);
         if (meta_client_attr_is_partial(client, parent, &attr)) {
             rc = meta_client_get_attr(client, attr.ino, &attr);
             if (rc == -ENOENT || (rc == 0 && attr.nlink == 0)) {
@@ -356,11 +356,11 @@ int meta_client_get_attr(struct meta_client *client,
                          Gabion__Attr *ret_attr)
 {
     Gabion__AttrReply *reply;
-    int rc = meta_client_get_attrs(client, ino, NULL, 0, &reply);
+    int rc = meta_client_get_attrs(client, ino, nullptr, 0, &reply);
 
     if (rc == 0) {
         *ret_attr = attr_copy(reply->attr);
-        gabion__attr_reply__free_unpacked(reply, NULL);
+        gabion__attr_reply__free_unpacked(reply, nullptr);
     }
     return rc;
 }
@@ -399,7 +399,7 @@ int meta_client_list(struct meta_client *client,
             query.after = page->entry[i]->cookie;
             rc = visit(context, directory, page->entry[i]);
         }
-        gabion__read_dir_reply__free_unpacked(page, NULL);
+        gabion__read_dir_reply__free_unpacked(page, nullptr);
     }
     return rc;
 }
@@ -417,7 +417,7 @@ int meta_client_read_link(struct meta_client *client,
         memcpy(ret_target, reply->target.data, reply->target.len);
         ret_target[reply->target.len] = '\0';
     }
-    gabion__read_link_reply__free_unpacked(reply, NULL);
+    gabion__read_link_reply__free_unpacked(reply, nullptr);
     return rc;
 }
 
@@ -479,10 +479,10 @@ int meta_client_pack_file(struct meta_client *client,
         RPC_CALL(rpc_meta_pack_file, &request),
         .deadline_ms = clock_mono_ms() + PACK_MS,
     };
-    ProtobufCMessage *reply = NULL;
+    ProtobufCMessage *reply = nullptr;
     int rc = meta_call_run(&client->caller, &call, &reply);
 
-    protobuf_c_message_free_unpacked(reply, NULL);
+    protobuf_c_message_free_unpacked(reply, nullptr);
     return rc;
 }
 

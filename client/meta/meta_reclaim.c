@@ -18,7 +18,7 @@ static Gabion__MakeRoomRequest *send_all(struct meta_client *client,
                                          struct meta_outlook *outlook)
 {
     struct meta_scatter_call shots[SHARDS_MAX] = {};
-    Gabion__MakeRoomRequest *best = NULL;
+    Gabion__MakeRoomRequest *best = nullptr;
     uint32_t best_worth = 0;
     bool is_copying = false;
 
@@ -32,7 +32,7 @@ static Gabion__MakeRoomRequest *send_all(struct meta_client *client,
     for (size_t i = 0; i < n; i++) {
         const Gabion__MakeRoomReply *reply = (const void *)shots[i].reply;
 
-        if (reply == NULL) {
+        if (reply == nullptr) {
             continue;
         }
         outlook->is_cleaning |= reply->is_cleaning;
@@ -44,9 +44,9 @@ static Gabion__MakeRoomRequest *send_all(struct meta_client *client,
             best = &requests[i];
             best_worth = reply->worth;
         }
-        protobuf_c_message_free_unpacked(shots[i].reply, NULL);
+        protobuf_c_message_free_unpacked(shots[i].reply, nullptr);
     }
-    return is_copying ? NULL : best;
+    return is_copying ? nullptr : best;
 }
 
 struct meta_outlook meta_reclaim(struct meta_client *client,
@@ -64,7 +64,7 @@ struct meta_outlook meta_reclaim(struct meta_client *client,
                               .disk_class = disk_class);
     }
     best = send_all(client, requests, n, &outlook);
-    if (best != NULL && wanted > 0) {
+    if (best != nullptr && wanted > 0) {
         best->wanted = wanted;
         (void)send_all(client, best, 1, &outlook);
     }

@@ -31,7 +31,7 @@ static bool are_attrs_sane(const Gabion__AttrReply *reply,
              is_attr_sane(reply->also[n]);
     }
     return request->awaits_turn ||
-           (n == reply->n_also && reply->attr != NULL &&
+           (n == reply->n_also && reply->attr != nullptr &&
             is_attr_sane(reply->attr) && reply->attr->ino == request->ino);
 }
 
@@ -41,17 +41,18 @@ static bool accept_entry(const struct meta_client *client,
                          uint32_t shard,
                          Gabion__DirEntry *entry)
 {
-    if (entry->attr != NULL &&
+    if (entry->attr != nullptr &&
         (!is_attr_sane(entry->attr) || entry->attr->ino != entry->ino)) {
         return false;
     }
-    if (entry->attr != NULL && meta_client_shard(client, entry->ino) != shard) {
-        gabion__attr__free_unpacked(entry->attr, NULL);
-        entry->attr = NULL;
+    if (entry->attr != nullptr &&
+        meta_client_shard(client, entry->ino) != shard) {
+        gabion__attr__free_unpacked(entry->attr, nullptr);
+        entry->attr = nullptr;
     }
     return entry->cookie <= INT64_MAX - 2 &&
            (entry->ino == 0) == (entry->cookie == 0) &&
-           validate_name(&entry->name, NULL) == 0;
+           validate_name(&entry->name, nullptr) == 0;
 }
 
 /* accept_entry() for a page, whose cookies must ascend from `after`. */
@@ -61,7 +62,7 @@ static bool accept_page(const struct meta_client *client,
                         Gabion__ReadDirReply *page)
 {
     bool is_sane = (page->n_entry > 0 || page->end) &&
-                   (page->attr == NULL || is_attr_sane(page->attr));
+                   (page->attr == nullptr || is_attr_sane(page->attr));
 
     for (size_t i = 0; is_sane && i < page->n_entry; i++) {
         is_sane = page->entry[i]->cookie > after &&
@@ -78,12 +79,13 @@ static bool accept_dir_reply(const struct meta_client *client,
                              const Gabion__ReadDirRequest *request,
                              Gabion__ReadDirReply *reply)
 {
-    bool is_sane = reply->n_entry <= request->limit &&
-                   (reply->attr == NULL || reply->attr->ino == request->ino) &&
-                   accept_page(client, request->shard, request->after, reply);
+    bool is_sane =
+        reply->n_entry <= request->limit &&
+        (reply->attr == nullptr || reply->attr->ino == request->ino) &&
+        accept_page(client, request->shard, request->after, reply);
 
     for (size_t i = 0; is_sane && i < reply->n_subtree; i++) {
-        is_sane = reply->subtree[i]->attr != NULL &&
+        is_sane = reply->subtree[i]->attr != nullptr &&
                   accept_page(client, request->shard, 0, reply->subtree[i]);
     }
     return is_sane;
@@ -92,19 +94,19 @@ static bool accept_dir_reply(const struct meta_client *client,
 static bool is_link_sane(const Gabion__ReadLinkReply *reply)
 {
     return reply->target.len > 0 && reply->target.len <= SYMLINK_LENGTH_MAX &&
-           memchr(reply->target.data, '\0', reply->target.len) == NULL;
+           memchr(reply->target.data, '\0', reply->target.len) == nullptr;
 }
 
 static bool is_lock_sane(const Gabion__FindLockReply *reply)
 {
-    return reply->lock == NULL || validate_lock(reply->lock, NULL) == 0;
+    return reply->lock == nullptr || validate_lock(reply->lock, nullptr) == 0;
 }
 
 static bool are_xattr_names_sane(const ProtobufCBinaryData *names, size_t n)
 {
     for (size_t i = 0; i < n; i++) {
         if (names[i].len == 0 || names[i].len > NAME_LENGTH_MAX ||
-            memchr(names[i].data, '\0', names[i].len) != NULL) {
+            memchr(names[i].data, '\0', names[i].len) != nullptr) {
             return false;
         }
     }
@@ -128,7 +130,7 @@ static bool is_xattr_sane(const Gabion__GetXattrReply *reply)
 static bool is_layout_sane(const Gabion__GetLayoutReply *reply,
                            const Gabion__GetLayoutRequest *request)
 {
-    return validate_layout_reply(reply, NULL) == 0 &&
+    return validate_layout_reply(reply, nullptr) == 0 &&
            is_attr_sane(reply->attr) && reply->n_extent <= request->limit;
 }
 
@@ -160,13 +162,13 @@ static bool is_submit_reply_sane(const Gabion__SubmitReply *reply,
 static bool is_bound_sane(const ProtobufCBinaryData *bound)
 {
     return bound->len == 0 || (bound->len <= NAME_LENGTH_MAX &&
-                               memchr(bound->data, 0, bound->len) == NULL);
+                               memchr(bound->data, 0, bound->len) == nullptr);
 }
 
 static bool is_lookup_sane(const Gabion__AttrReply *reply,
                            const Gabion__LookupRequest *request)
 {
-    return reply->attr != NULL
+    return reply->attr != nullptr
                ? is_attr_sane(reply->attr) && reply->cookie <= INT64_MAX
                : request->wants_next && is_bound_sane(&reply->first_name) &&
                      is_bound_sane(&reply->next_name);
@@ -195,10 +197,10 @@ bool meta_reply_accept(const struct meta_client *client,
         return accept_dir_reply(client, request, reply);
     }
     if (type == &gabion__inspect_request__descriptor) {
-        return validate_inspect_reply(request, reply, NULL) == 0;
+        return validate_inspect_reply(request, reply, nullptr) == 0;
     }
     if (type == &gabion__list_by_name_request__descriptor) {
-        return validate_list_by_name_reply(request, reply, NULL) == 0;
+        return validate_list_by_name_reply(request, reply, nullptr) == 0;
     }
     if (type == &gabion__read_link_request__descriptor) {
         return is_link_sane(reply);

@@ -35,10 +35,10 @@ int meta_client_count_shards(struct meta_client *client,
     for (size_t i = 0; i < n; i++) {
         rc = rc == 0 ? shots[i].rc : rc;
         ret_counts[i] = META_COUNT_UNKNOWN;
-        if (shots[i].reply != NULL) {
+        if (shots[i].reply != nullptr) {
             ret_counts[i] =
                 ((Gabion__ShardStatsReply *)shots[i].reply)->n_inodes;
-            protobuf_c_message_free_unpacked(shots[i].reply, NULL);
+            protobuf_c_message_free_unpacked(shots[i].reply, nullptr);
         }
     }
     return rc;
@@ -70,14 +70,14 @@ static size_t group_queries(const struct meta_client *client,
                             size_t n,
                             struct inspection *ret_groups)
 {
-    struct inspection *latest[SHARDS_MAX] = { NULL };
+    struct inspection *latest[SHARDS_MAX] = { nullptr };
     size_t n_groups = 0;
 
     for (size_t i = 0; i < n; i++) {
         uint32_t shard = meta_client_shard(client, queries[i].ino);
         struct inspection *group = latest[shard];
 
-        if (group == NULL || group->request.n_query == INSPECT_QUERIES_MAX) {
+        if (group == nullptr || group->request.n_query == INSPECT_QUERIES_MAX) {
             group = latest[shard] = &ret_groups[n_groups++];
             group->request =
                 INSPECT_REQUEST(.cluster = client->cluster, .shard = shard,
@@ -96,13 +96,14 @@ static void take_infos(const struct meta_scatter_call *shot,
     const Gabion__InspectRequest *request = (const void *)shot->call.request;
     Gabion__InspectReply *reply = (void *)shot->reply;
 
-    if (reply != NULL && validate_inspect_reply(request, reply, NULL) == 0) {
+    if (reply != nullptr &&
+        validate_inspect_reply(request, reply, nullptr) == 0) {
         for (size_t i = 0; i < reply->n_info; i++) {
             ret_infos[request->query[i] - queries] = reply->info[i];
-            reply->info[i] = NULL; /* protobuf-c frees only the others */
+            reply->info[i] = nullptr; /* protobuf-c frees only the others */
         }
     }
-    gabion__inspect_reply__free_unpacked(reply, NULL);
+    gabion__inspect_reply__free_unpacked(reply, nullptr);
 }
 
 int meta_client_inspect_all(struct meta_client *client,
@@ -113,7 +114,7 @@ int meta_client_inspect_all(struct meta_client *client,
     size_t n_max = MIN(n, SHARDS_MAX + n / INSPECT_QUERIES_MAX);
     struct inspection *groups = calloc(n_max, sizeof *groups);
     struct meta_scatter_call *shots = calloc(n_max, sizeof *shots);
-    int rc = groups != NULL && shots != NULL ? 0 : -ENOMEM;
+    int rc = groups != nullptr && shots != nullptr ? 0 : -ENOMEM;
     size_t n_groups = rc == 0 ? group_queries(client, queries, n, groups) : 0;
 
     memset(ret_infos, 0, n * sizeof(Gabion__InodeInfo *));
@@ -123,7 +124,7 @@ int meta_client_inspect_all(struct meta_client *client,
         shots[i].call =
             (struct meta_call){ .shard = request->shard,
                                 RPC_CALL(rpc_meta_inspect, request) };
-        if (client->attach != NULL) {
+        if (client->attach != nullptr) {
             rc = client->attach(client->context, request->shard,
                                 request->query[0]->ino, &request->session);
         }
@@ -146,7 +147,7 @@ void meta_client_list_all(struct meta_client *client,
                           Gabion__ListByNameReply **ret_replies)
 {
     struct meta_scatter_call *shots = calloc(n, sizeof *shots);
-    int rc = shots != NULL ? 0 : -ENOMEM;
+    int rc = shots != nullptr ? 0 : -ENOMEM;
 
     for (size_t i = 0; rc == 0 && i < n; i++) {
         Gabion__ListByNameRequest *request = &requests[i];
@@ -156,7 +157,7 @@ void meta_client_list_all(struct meta_client *client,
         shots[i].call =
             (struct meta_call){ .shard = request->shard,
                                 RPC_CALL(rpc_meta_list_by_name, request) };
-        if (client->attach != NULL) {
+        if (client->attach != nullptr) {
             rc = client->attach(client->context, request->shard, request->ino,
                                 &request->session);
         }
@@ -166,12 +167,12 @@ void meta_client_list_all(struct meta_client *client,
                           clock_mono_ms() + INSPECT_MS);
     }
     for (size_t i = 0; i < n; i++) {
-        ret_replies[i] = rc == 0 ? (void *)shots[i].reply : NULL;
-        if (ret_replies[i] != NULL &&
-            validate_list_by_name_reply(&requests[i], ret_replies[i], NULL) !=
-                0) {
-            gabion__list_by_name_reply__free_unpacked(ret_replies[i], NULL);
-            ret_replies[i] = NULL;
+        ret_replies[i] = rc == 0 ? (void *)shots[i].reply : nullptr;
+        if (ret_replies[i] != nullptr &&
+            validate_list_by_name_reply(&requests[i], ret_replies[i],
+                                        nullptr) != 0) {
+            gabion__list_by_name_reply__free_unpacked(ret_replies[i], nullptr);
+            ret_replies[i] = nullptr;
         }
     }
     free(shots);
@@ -212,7 +213,7 @@ static void start_node(struct rpc_queue *queue,
         .deadline_ms = deadline_ms,
     };
     rpc_call_start(queue, parts->target.peer, &parts->rpc);
-    parts->rpc.request = NULL;
+    parts->rpc.request = nullptr;
 }
 
 /* Update the leader cache, and take the heartbeat's reply if it is a success.
@@ -226,19 +227,20 @@ static void conclude(struct shard_routes *routes,
     Gabion__HeartbeatReply *reply =
         rpc->rc == 0 && all->n_shard == part->first->n_sent
             ? all->shard[part->index]
-            : NULL;
+            : nullptr;
 
     if (meta_call_is_unresponsive(rpc->rc, &part->target)) {
         shard_routes_failed(routes, &part->target);
-    } else if (reply != NULL && reply->error == EREMCHG) {
+    } else if (reply != nullptr && reply->error == EREMCHG) {
         (void)shard_routes_not_leader(routes, &part->target, reply->leader);
-    } else if (reply != NULL) {
+    } else if (reply != nullptr) {
         shard_routes_replied(routes, &part->target);
     }
-    if (reply != NULL && reply->error == 0) {
+    if (reply != nullptr && reply->error == 0) {
         beat->rc = 0;
         beat->reply = reply;
-        all->shard[part->index] = NULL; /* protobuf-c frees only the others */
+        all->shard[part->index] =
+            nullptr; /* protobuf-c frees only the others */
     }
 }
 
@@ -250,9 +252,9 @@ static void send_by_node(struct meta_caller *caller,
                          int64_t deadline_ms)
 {
     struct rpc_queue *queue = rpc_client_thread_queue(caller->rpc);
-    struct part *parts = queue != NULL ? calloc(n, sizeof *parts) : NULL;
+    struct part *parts = queue != nullptr ? calloc(n, sizeof *parts) : nullptr;
 
-    if (parts == NULL) {
+    if (parts == nullptr) {
         return;
     }
     for (size_t i = 0; i < n; i++) {
@@ -260,7 +262,7 @@ static void send_by_node(struct meta_caller *caller,
                           &parts[i].target);
     }
     for (size_t i = 0; i < n; i++) {
-        if (parts[i].first == NULL) {
+        if (parts[i].first == nullptr) {
             start_node(queue, &beats[i], &parts[i], n - i, deadline_ms);
         }
     }
@@ -311,7 +313,7 @@ void meta_client_heartbeat(struct meta_client *client,
     for (size_t i = 0; i < n; i++) {
         beats[i].request.cluster = client->cluster;
         beats[i].rc = -EAGAIN;
-        beats[i].reply = NULL;
+        beats[i].reply = nullptr;
         may_combine = may_combine && beats[i].may_combine;
     }
     if (may_combine) {

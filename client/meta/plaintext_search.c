@@ -45,7 +45,7 @@ static int add_entry(void *context,
     int rc;
 
     (void)directory;
-    if (entry->attr != NULL && entry->attr->nlink > 0) {
+    if (entry->attr != nullptr && entry->attr->nlink > 0) {
         return add_inode(search, entry->attr);
     }
     rc = meta_client_get_attr(search->meta, entry->ino, &attr);

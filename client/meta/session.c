@@ -33,7 +33,7 @@ uint64_t session_number(struct session *session)
 
 void session_free(struct session *session)
 {
-    if (session == NULL) {
+    if (session == nullptr) {
         return;
     }
     call_steps_close(session);
@@ -41,7 +41,7 @@ void session_free(struct session *session)
         struct session_shard *shard = &session->shards[i];
         struct deferred *first;
 
-        while ((first = TAILQ_FIRST(&shard->queue)) != NULL) {
+        while ((first = TAILQ_FIRST(&shard->queue)) != nullptr) {
             session_queue_take_locked(session, shard);
             session_deferred_free(first);
         }
@@ -57,8 +57,8 @@ void session_free(struct session *session)
 static void init_session(struct session *session,
                          const struct session_config *config)
 {
-    (void)pthread_mutex_init(&session->beat_lock, NULL);
-    (void)pthread_mutex_init(&session->lock, NULL);
+    (void)pthread_mutex_init(&session->beat_lock, nullptr);
+    (void)pthread_mutex_init(&session->lock, nullptr);
     clock_cond_init(&session->room);
     clock_cond_init(&session->changed);
     session->config = *config;
@@ -81,7 +81,7 @@ static int attach_to_read(void *context,
     struct session *session = context;
     int rc = session_attach(session, index, 0);
 
-    if (session->config.reading != NULL) {
+    if (session->config.reading != nullptr) {
         session->config.reading(session->config.context, index);
     }
     if (rc == 0 && ino != 0 && session_has_deferred(session, ino)) {
@@ -100,7 +100,7 @@ int session_open(const struct session_config *config,
     struct session *session = calloc(1, sizeof *session);
     int rc;
 
-    if (session == NULL) {
+    if (session == nullptr) {
         return -ENOMEM;
     }
     init_session(session, config);
@@ -118,10 +118,10 @@ int session_open(const struct session_config *config,
 
 int session_end(struct session *session)
 {
-    if (session == NULL) {
+    if (session == nullptr) {
         return 0;
     }
-    meta_client_set_attach(session->config.meta, NULL, NULL);
+    meta_client_set_attach(session->config.meta, nullptr, nullptr);
     worker_stop(&session->heartbeat);
     return session->is_evicted ? 0 : session_close_at_shards(session);
 }

@@ -40,7 +40,7 @@ static int submit_open(struct session *session,
     op = session_op(&body.base);
     body.host = session->host;
     body.feature_level = FEATURE_LEVEL_MAX;
-    body.takes_shares = session->config.attached != NULL;
+    body.takes_shares = session->config.attached != nullptr;
     body.may_be_dormant = session->config.may_be_dormant;
     body.nonce = number == 0 ? random_id() : 0;
     op.session = number;
@@ -80,7 +80,7 @@ static void attached_locked(struct session *session,
     struct session_shard *shard = &session->shards[index];
 
     assert(number == session->number);
-    if (session->config.attached != NULL) {
+    if (session->config.attached != nullptr) {
         session->config.attached(session->config.context, index, number,
                                  since_ms);
     }
@@ -127,7 +127,7 @@ int64_t session_alive_until(struct session *session)
 
 void session_notify_alive(struct session *session)
 {
-    if (session->config.alive != NULL) {
+    if (session->config.alive != nullptr) {
         session->config.alive(session->config.context,
                               session_alive_until(session));
     }
@@ -235,7 +235,7 @@ static int replace_session(struct session *session, uint64_t lost)
     }
     log_warn("session was lost, opened a new one old=%016llx new=%016llx",
              (unsigned long long)lost, (unsigned long long)number);
-    if (session->config.lost != NULL) {
+    if (session->config.lost != nullptr) {
         session->config.lost(session->config.context, number);
     }
     (void)pthread_mutex_lock(&session->lock);

@@ -18,7 +18,7 @@ int session_note_closes(struct session *session, uint64_t *inos, size_t n)
         .n_ops = 1,
         .deadline_ms = clock_mono_ms() + SESSION_UNREACHABLE_MS,
     };
-    struct session_result result = { NULL, NULL };
+    struct session_result result = { nullptr, nullptr };
     int rc;
 
     if (session_order_reach(session, shard) != SESSION_REACHES &&

@@ -91,8 +91,8 @@ static void complete_first(struct session *session,
     struct deferred *first = TAILQ_FIRST(&shard->queue);
 
     (void)pthread_mutex_lock(&session->lock);
-    assert(shard->is_sending && first != NULL);
-    if (rc != 0 && first->result == NULL) {
+    assert(shard->is_sending && first != nullptr);
+    if (rc != 0 && first->result == nullptr) {
         session_op_refused_locked(session, first, rc);
     }
     shard->sending_since_ms = clock_mono_ms(); /* sending makes progress */
@@ -100,7 +100,7 @@ static void complete_first(struct session *session,
     session_end_op_locked(shard, first->op, rc == 0);
     (void)pthread_cond_broadcast(&session->room);
     (void)pthread_mutex_unlock(&session->lock);
-    if (first->result != NULL) {
+    if (first->result != nullptr) {
         assert(!first->is_done);
         first->rc = rc;
         first->is_done = true;
@@ -109,7 +109,7 @@ static void complete_first(struct session *session,
     if (rc != 0) {
         session->config.refused(session->config.context, first->op, rc);
     }
-    if (session->config.arrived != NULL) {
+    if (session->config.arrived != nullptr) {
         session->config.arrived(session->config.context, first->inos,
                                 SESSION_OP_INODES_MAX);
     }
@@ -130,7 +130,7 @@ static bool is_known_locked(const struct session *session,
 static void update_held_open(const struct session *session, Gabion__Op *op)
 {
     if (session_op_victim(op) != 0 && op->held_open &&
-        session->config.is_referenced != NULL) {
+        session->config.is_referenced != nullptr) {
         op->held_open = session->config.is_referenced(session->config.context,
                                                       session_op_victim(op));
     }
@@ -142,7 +142,7 @@ static bool is_cancelled_locked(const struct session *session,
 {
     return deferred->is_cancelled || deferred->past == PAST_APPLIED ||
            deferred->past == PAST_FORGOTTEN ||
-           (deferred->result != NULL &&
+           (deferred->result != nullptr &&
             session->n_data_losses > deferred->losses_max);
 }
 
@@ -200,7 +200,7 @@ static size_t begin_ops(struct session *session,
         next->op->acked = sequence_window_acked(&shard->window);
         next->op->depends_on = n > 0 ? ops[n - 1]->sequence : 0;
         is_long = is_long && next->op->body_case == GABION__OP__BODY_UNLINK &&
-                  next->op->cross_shard == NULL;
+                  next->op->cross_shard == nullptr;
         ops[n++] = next->op;
         size += next->size;
         next = TAILQ_NEXT(next, link);
@@ -229,7 +229,7 @@ static void take_back(struct session *session, struct session_shard *shard)
     LOCK_GUARD(&session->lock);
     assert(shard->is_sending);
     for (struct deferred *next = TAILQ_FIRST(&shard->queue);
-         next != NULL && next->op->sequence != 0;
+         next != nullptr && next->op->sequence != 0;
          next = TAILQ_NEXT(next, link)) {
         session_end_op_locked(shard, next->op, false);
         next->op->sequence = 0;
@@ -249,7 +249,7 @@ static bool was_early(const struct session *session,
     const Gabion__Op *op = deferred->op;
 
     if (result->error != EUCLEAN || !deferred->may_await ||
-        deferred->has_data || session->config.is_behind == NULL) {
+        deferred->has_data || session->config.is_behind == nullptr) {
         return false;
     }
     deferred->has_data = !session->config.is_behind(
@@ -278,11 +278,11 @@ static int take_reply(struct session *session,
         Gabion__OpResult repeated = GABION__OP_RESULT__INIT;
         int relocation;
 
-        if (result->error == ERR_SLOT_MOVED && first->result == NULL) {
+        if (result->error == ERR_SLOT_MOVED && first->result == nullptr) {
             session_resubmit(session, first, &repeated);
             result = &repeated;
         }
-        if (result->error == ERR_DUPLICATE && first->result == NULL) {
+        if (result->error == ERR_DUPLICATE && first->result == nullptr) {
             session_note_duplicates(session, shard, result->marks);
             complete_first(session, shard, 0);
             continue;
@@ -303,8 +303,8 @@ static int take_reply(struct session *session,
             n = i;
             break;
         }
-        if (first->result != NULL) {
-            first->result->reply = is_taken ? NULL : reply;
+        if (first->result != nullptr) {
+            first->result->reply = is_taken ? nullptr : reply;
             first->result->op = result;
             is_taken = true;
         }
@@ -313,7 +313,7 @@ static int take_reply(struct session *session,
             lost_reply_is_no_loss(first->op, result) ? 0 : -result->error);
     }
     if (!is_taken) {
-        gabion__submit_reply__free_unpacked(reply, NULL);
+        gabion__submit_reply__free_unpacked(reply, nullptr);
     }
     *ret_done = n;
     return rc;
@@ -425,7 +425,7 @@ static void protect_commit(struct session *session,
     assert(n > 0 && n <= shard->n_deferred);
     for (const struct deferred *next = TAILQ_FIRST(&shard->queue); n-- > 0;
          next = TAILQ_NEXT(next, link)) {
-        if (next->result != NULL && next->op->is_granted) {
+        if (next->result != nullptr && next->op->is_granted) {
             session_cancel_removals_locked(session, 0);
             return;
         }
@@ -492,7 +492,7 @@ static int send_first(struct session *session,
 
 int session_flush_all(struct session *session)
 {
-    return session->config.flush_deferred != NULL
+    return session->config.flush_deferred != nullptr
                ? session->config.flush_deferred(session->config.context, 0)
                : 0;
 }
@@ -605,7 +605,7 @@ int session_flush_inode(struct session *session,
     if (last == 0) {
         return 0;
     }
-    if (with_data && session->config.flush_deferred != NULL) {
+    if (with_data && session->config.flush_deferred != nullptr) {
         rc = session->config.flush_deferred(session->config.context, ino);
     }
     rc = rc != 0 ? rc : flush_shard(session, index, last, deadline_ms);
@@ -647,7 +647,7 @@ static int submit_in_queue(struct session *session,
     const struct own_ops own = { commits, calloc(n, sizeof *own.entries), n };
     int rc;
 
-    if (own.entries == NULL) {
+    if (own.entries == nullptr) {
         return -ENOMEM;
     }
     for (size_t i = 0; i < n; i++) {
@@ -683,7 +683,7 @@ void session_submit_writes(struct session *session,
 
     assert(n > 0);
     for (size_t i = 0; i < n; i++) {
-        commits[i].result = (struct session_result){ NULL, NULL };
+        commits[i].result = (struct session_result){ nullptr, nullptr };
         rc = rc != 0 ? rc : flush_left_behind(session, shard, &commits[i]);
         if (rc == 0 && session->n_data_losses > commits[i].losses_max) {
             rc = -ECANCELED;

@@ -20,7 +20,7 @@ static bool is_listed(struct session *session)
 {
     const struct session_config *config = &session->config;
 
-    return config->is_evicted != NULL &&
+    return config->is_evicted != nullptr &&
            (config->is_evicted(config->context, session->number) ||
             config->is_evicted(config->context, session->previous));
 }
@@ -51,7 +51,7 @@ bool session_end_if_evicted(struct session *session)
               session_n_deferred(session));
     meta_client_refuse_calls(session->config.meta);
     mark_evicted(session);
-    if (session->config.lost != NULL) {
+    if (session->config.lost != nullptr) {
         session->config.lost(session->config.context, session_number(session));
     }
     session_notify_alive(session);

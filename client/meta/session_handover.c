@@ -115,7 +115,7 @@ void session_stand_by(struct session *session)
     }
     LOCK_GUARD(&session->lock);
     session->is_frozen = true;
-    session->heartbeat = (struct worker){ .name = NULL };
+    session->heartbeat = (struct worker){ .name = nullptr };
     for (size_t i = 0; i < session->n_shards; i++) {
         session->shards[i].number = 0;
         session->shards[i].beat_number = 0;

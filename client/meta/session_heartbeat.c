@@ -105,8 +105,8 @@ struct known {
 static Gabion__CoarseSet *list_known(const struct session *session,
                                      struct known *known)
 {
-    if (session->config.list_known == NULL) {
-        return NULL;
+    if (session->config.list_known == nullptr) {
+        return nullptr;
     }
     if (!known->is_listed) {
         session->config.list_known(session->config.context, &known->set);
@@ -140,9 +140,9 @@ static void fill_beat(struct session *session,
             .shard = index, .session = number, .serial = ++shard->beat_serial,
             .replaces = shard->beat_before, .orphans_seen = shard->orphans_seen,
             .held = shard->held, .n_held = shard->n_held,
-            .known = shard->wants_known ? list_known(session, known) : NULL);
+            .known = shard->wants_known ? list_known(session, known) : nullptr);
     beat->may_combine = shard->may_combine;
-    if (index == 0 && session->config.report != NULL) {
+    if (index == 0 && session->config.report != nullptr) {
         beat->request.report =
             session->config.report(session->config.context, number);
     }
@@ -248,21 +248,21 @@ static void end_beat(const struct session *session,
                      struct session_shard *shard,
                      Gabion__HeartbeatReply *reply)
 {
-    shard->may_combine = reply != NULL;
-    shard->wants_known = reply != NULL && reply->wants_known;
-    if (reply == NULL) {
+    shard->may_combine = reply != nullptr;
+    shard->wants_known = reply != nullptr && reply->wants_known;
+    if (reply == nullptr) {
         return;
     }
-    if (session->config.map_seen != NULL) {
+    if (session->config.map_seen != nullptr) {
         session->config.map_seen(session->config.context, reply->map_version);
     }
-    if (reply->has_recalls && session->config.reading != NULL) {
+    if (reply->has_recalls && session->config.reading != nullptr) {
         /* An idle session may hold a lease that it has failed to return. */
         session->config.reading(session->config.context,
                                 (uint32_t)(shard - session->shards));
     }
     process_orphans(session, shard, reply);
-    gabion__heartbeat_reply__free_unpacked(reply, NULL);
+    gabion__heartbeat_reply__free_unpacked(reply, nullptr);
 }
 
 /* A session that is being replaced must not wake. */
@@ -288,7 +288,7 @@ static void send_round(struct session *session,
 {
     struct meta_heartbeat beats[SHARDS_MAX];
     struct known known = { .is_listed = false };
-    bool is_at_rest = session->config.is_at_rest != NULL &&
+    bool is_at_rest = session->config.is_at_rest != nullptr &&
                       session->config.is_at_rest(session->config.context);
     int64_t sent_ms = clock_boot_ms();
     Gabion__IfDormant if_dormant;
@@ -311,14 +311,14 @@ static void send_round(struct session *session,
         if (rcs[i] == 0 && shards[i] == 0) {
             session->has_quotas = beats[i].reply->has_quotas;
             session->knows_quotas = true;
-            if (session->config.reported != NULL) {
+            if (session->config.reported != nullptr) {
                 session->config.reported(session->config.context,
                                          beats[i].reply);
             }
         }
         log_reachability(shard, shards[i], rcs[i]);
         set_next_beat(session, shard, &beats[i], sent_ms, is_at_rest);
-        end_beat(session, shard, rcs[i] == 0 ? beats[i].reply : NULL);
+        end_beat(session, shard, rcs[i] == 0 ? beats[i].reply : nullptr);
     }
     (void)pthread_mutex_unlock(&session->beat_lock);
     session_notify_alive(session);
@@ -400,7 +400,7 @@ void session_send_heartbeats(struct session *session,
         return;
     }
     rc = wake(session, number);
-    if (session->config.woken != NULL) {
+    if (session->config.woken != nullptr) {
         session->config.woken(session->config.context);
     }
     if (rc == 0) {

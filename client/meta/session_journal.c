@@ -34,7 +34,7 @@ void session_note_duplicates(struct session *session,
     LOCK_GUARD(&session->lock);
     assert(shard->is_sending);
     for (struct deferred *next = TAILQ_FIRST(&shard->queue);
-         marks != NULL && next != NULL; next = TAILQ_NEXT(next, link)) {
+         marks != nullptr && next != nullptr; next = TAILQ_NEXT(next, link)) {
         const Gabion__Op *op = next->op;
 
         if (op->body_case == GABION__OP__BODY_COMMIT_WRITES) {
@@ -56,10 +56,10 @@ void session_note_dropped(struct session *session, uint64_t ino, uint64_t last)
     struct deferred *removal =
         TAILQ_LAST(&session->shards[session->turn.shard].queue, deferred_queue);
 
-    while (removal != NULL && session_op_victim(removal->op) != ino) {
+    while (removal != nullptr && session_op_victim(removal->op) != ino) {
         removal = TAILQ_PREV(removal, deferred_queue, link);
     }
-    if (removal != NULL && removal->op->sequence == 0) {
+    if (removal != nullptr && removal->op->sequence == 0) {
         removal->op->ended_ino = ino;
         removal->op->ended_change = last;
         session_record_op_locked(session, removal);
@@ -103,7 +103,7 @@ int session_fetch_marks(struct session *session,
 
     op.replays = session->replaying.number;
     rc = session_submit_to(session, shard, &op, 0, &result);
-    if (rc == 0 && result.op->marks == NULL) {
+    if (rc == 0 && result.op->marks == nullptr) {
         rc = -EAGAIN;
     } else if (rc == 0) {
         const Gabion__JournalMarks *marks = result.op->marks;
@@ -112,7 +112,7 @@ int session_fetch_marks(struct session *session,
 
         (void)gabion__journal_marks__pack(marks, packed);
         *ret_marks = arena_unpack(arena, marks->base.descriptor, packed, size);
-        rc = *ret_marks != NULL && marks->n_ino == marks->n_last_change
+        rc = *ret_marks != nullptr && marks->n_ino == marks->n_last_change
                  ? 0
                  : -EPROTO;
     }

@@ -192,7 +192,7 @@ static void close_dead(struct meta_client *meta, uint64_t cluster, DIR *list)
     int folder = dirfd(list);
     const struct dirent *entry;
 
-    while ((entry = readdir(list)) != NULL) { /* NOLINT */
+    while ((entry = readdir(list)) != nullptr) { /* NOLINT */
         uint64_t its_cluster;
         uint64_t number;
         int file;
@@ -228,7 +228,8 @@ static int make_file(struct session_marker *mark)
 int session_marker_new(uint64_t cluster, struct session_marker **ret_mark)
 {
     struct session_marker *mark = calloc(1, sizeof *mark);
-    int rc = mark != NULL ? state_dir_open("sessions", &mark->list) : -ENOMEM;
+    int rc =
+        mark != nullptr ? state_dir_open("sessions", &mark->list) : -ENOMEM;
 
     if (rc != 0) {
         free(mark);
@@ -258,14 +259,14 @@ int session_marker_create(struct session_marker *mark,
 
 int session_marker_fd(const struct session_marker *mark)
 {
-    return mark != NULL ? mark->file : -1;
+    return mark != nullptr ? mark->file : -1;
 }
 
 void session_marker_set(struct session_marker *mark, uint64_t number)
 {
     char name[NAME_SIZE];
 
-    if (mark == NULL) {
+    if (mark == nullptr) {
         return;
     }
     name_of(mark->cluster, number, name);
@@ -276,7 +277,7 @@ void session_marker_set(struct session_marker *mark, uint64_t number)
 
 int session_marker_share(struct session_marker *mark, uint64_t number)
 {
-    if (mark == NULL) {
+    if (mark == nullptr) {
         return 0;
     }
     if (mark->file >= 0) {
@@ -297,7 +298,7 @@ int session_marker_share(struct session_marker *mark, uint64_t number)
 
 void session_marker_free(struct session_marker *mark, bool is_closed)
 {
-    if (mark == NULL) {
+    if (mark == nullptr) {
         return;
     }
     if (mark->file >= 0 && is_closed) {

@@ -92,7 +92,7 @@ void session_order_release(struct session *session)
 
 int session_order_flush(struct session *session)
 {
-    return session->config.keep_promises != NULL
+    return session->config.keep_promises != nullptr
                ? session->config.keep_promises(session->config.context)
                : 0;
 }

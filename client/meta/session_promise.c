@@ -177,7 +177,7 @@ void session_cancel_removals_locked(struct session *session, uint64_t position)
     for (size_t i = 0; i < session->n_shards; i++) {
         for (struct deferred *later =
                  TAILQ_LAST(&session->shards[i].queue, deferred_queue);
-             later != NULL && later->order > position;
+             later != nullptr && later->order > position;
              later = TAILQ_PREV(later, deferred_queue, link)) {
             if (!later->is_cancelled && session_op_victim(later->op) != 0) {
                 later->is_cancelled = true;

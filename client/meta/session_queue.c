@@ -119,7 +119,7 @@ uint64_t session_n_lost(struct session *session)
 void session_deferred_free(struct deferred *deferred)
 {
     deferred->op->n_seen = deferred->n_seen;
-    gabion__op__free_unpacked(deferred->op, NULL);
+    gabion__op__free_unpacked(deferred->op, nullptr);
     free(deferred);
 }
 
@@ -131,15 +131,15 @@ struct deferred *session_deferred_new(const Gabion__Op *op,
     size_t size = gabion__op__get_packed_size(op);
     uint8_t *bytes = malloc(size + 1);
 
-    if (deferred != NULL && bytes != NULL) {
+    if (deferred != nullptr && bytes != nullptr) {
         (void)gabion__op__pack(op, bytes);
-        deferred->op = gabion__op__unpack(NULL, size, bytes);
+        deferred->op = gabion__op__unpack(nullptr, size, bytes);
         deferred->size = size;
     }
     free(bytes);
-    if (deferred == NULL || deferred->op == NULL) {
+    if (deferred == nullptr || deferred->op == nullptr) {
         free(deferred);
-        return NULL;
+        return nullptr;
     }
     assert(n_inos > 0 && n_inos <= SESSION_OP_INODES_MAX);
     memcpy(deferred->inos, inos, n_inos * sizeof inos[0]);
@@ -160,7 +160,7 @@ static bool may_await(const struct deferred *deferred,
 
     return op->body_case == GABION__OP__BODY_RENAME &&
            op->rename->data_version != 0 &&
-           (before == NULL ||
+           (before == nullptr ||
             before->op->body_case != GABION__OP__BODY_COMMIT_WRITES ||
             before->inos[0] != op->rename->ino);
 }
@@ -170,7 +170,7 @@ void session_queue_link_locked(struct session *session,
                                struct deferred *before,
                                struct deferred *deferred)
 {
-    if (before != NULL) {
+    if (before != nullptr) {
         TAILQ_INSERT_AFTER(&shard->queue, before, deferred, link);
     } else {
         TAILQ_INSERT_HEAD(&shard->queue, deferred, link);
@@ -188,9 +188,9 @@ static void insert_locked(struct session *session,
                           struct deferred *deferred)
 {
     deferred->number = session->number;
-    deferred->order = before != NULL ? before->order : 0;
+    deferred->order = before != nullptr ? before->order : 0;
     session_queue_link_locked(session, shard, before, deferred);
-    if (session->config.deferred != NULL) {
+    if (session->config.deferred != nullptr) {
         session->config.deferred(session->config.context, shard->n_deferred);
     }
 }
@@ -207,7 +207,7 @@ void session_queue_take_locked(struct session *session,
     session_divert_end_locked(session, (uint32_t)(shard - session->shards),
                               first);
     session_promise_end_locked(session, shard, first->promised);
-    if (first->result == NULL) {
+    if (first->result == nullptr) {
         session_erase_op_locked(session, first);
         session_order_release_locked(session);
     }
@@ -288,7 +288,7 @@ size_t session_list_reachable(struct session *session,
 static size_t deferred_max(const struct session *session)
 {
     uint32_t ops_max =
-        session->config.ops_max != NULL
+        session->config.ops_max != nullptr
             ? __atomic_load_n(session->config.ops_max, __ATOMIC_RELAXED)
             : 0;
 
@@ -313,14 +313,14 @@ static int enqueue_locked(struct session *session,
 {
     struct deferred *before = TAILQ_LAST(&shard->queue, deferred_queue);
     uint32_t index = (uint32_t)(shard - session->shards);
-    const struct deferred *next = NULL;
+    const struct deferred *next = nullptr;
 
-    while (before != NULL && before->order > last) {
+    while (before != nullptr && before->order > last) {
         next = before;
         before = TAILQ_PREV(before, deferred_queue, link);
     }
     if (last == 0 || shard->n_deferred >= deferred_max(session) ||
-        (next != NULL && is_taken_locked(shard, next)) ||
+        (next != nullptr && is_taken_locked(shard, next)) ||
         !session_order_admits_locked(session, index) ||
         !session_promise_op_locked(session, shard, deferred)) {
         return -EAGAIN;
@@ -344,10 +344,10 @@ int session_defer(struct session *session,
     struct deferred *deferred = session_deferred_new(op, inos, n_inos);
     int rc;
 
-    if (deferred == NULL) {
+    if (deferred == nullptr) {
         return -ENOMEM;
     }
-    for (size_t i = 0; dirty_since != NULL && i < n_inos; i++) {
+    for (size_t i = 0; dirty_since != nullptr && i < n_inos; i++) {
         deferred->shards[deferred->n_shards++] =
             meta_client_shard(session->config.meta, inos[i]);
     }
@@ -374,7 +374,7 @@ size_t session_queue_count_locked(const struct session_shard *shard,
     const struct deferred *next = TAILQ_FIRST(&shard->queue);
     size_t n = 0;
 
-    while (next != NULL && next->order <= last) {
+    while (next != nullptr && next->order <= last) {
         next = TAILQ_NEXT(next, link);
         n++;
     }
@@ -395,7 +395,7 @@ uint64_t session_last_deferred_on(struct session *session,
                                   uint64_t ino,
                                   uint64_t last)
 {
-    const struct deferred *next = NULL;
+    const struct deferred *next = nullptr;
     uint64_t found = 0;
 
     LOCK_GUARD(&session->lock);
@@ -403,7 +403,8 @@ uint64_t session_last_deferred_on(struct session *session,
         next =
             TAILQ_FIRST(&session->shards[session->turn.shard].queue); /* W5 */
     }
-    for (; next != NULL && next->order <= last; next = TAILQ_NEXT(next, link)) {
+    for (; next != nullptr && next->order <= last;
+         next = TAILQ_NEXT(next, link)) {
         found = concerns(next, ino) ? next->order : found;
     }
     return found;
@@ -418,13 +419,14 @@ uint64_t session_awaiting(struct session *session,
     const struct deferred *next =
         shard->n_awaiting > 0 && may_have_deferred_locked(session, ino)
             ? TAILQ_FIRST(&shard->queue)
-            : NULL;
+            : nullptr;
 
-    while (next != NULL && (!next->may_await || next->op->rename->ino != ino ||
-                            next->op->rename->data_version <= version)) {
+    while (next != nullptr &&
+           (!next->may_await || next->op->rename->ino != ino ||
+            next->op->rename->data_version <= version)) {
         next = TAILQ_NEXT(next, link);
     }
-    return next != NULL ? next->order : 0;
+    return next != nullptr ? next->order : 0;
 }
 
 uint32_t session_queue_of(struct session *session, uint64_t ino)
@@ -448,9 +450,9 @@ void session_queue_put_locked(struct session *session,
                               struct deferred *op)
 {
     struct deferred *next = TAILQ_FIRST(&shard->queue);
-    struct deferred *before = NULL;
+    struct deferred *before = nullptr;
 
-    while (next != NULL &&
+    while (next != nullptr &&
            (next->order <= last ||
             (next->op->sequence != 0 && next->number == session->number))) {
         before = next;
@@ -482,24 +484,25 @@ uint64_t session_message_limit(struct session *session,
     LOCK_GUARD(&session->lock);
     const struct deferred *next = TAILQ_FIRST(&session->shards[index].queue);
 
-    for (; next != NULL && next->order < first; next = TAILQ_NEXT(next, link)) {
+    for (; next != nullptr && next->order < first;
+         next = TAILQ_NEXT(next, link)) {
         n += 1u + next->may_await;
     }
     /* A few older ops do not justify a separate message. */
     n = n < SESSION_MESSAGE_OPS / 2 ? n : 0;
-    for (; next != NULL && n + next->may_await < SESSION_MESSAGE_OPS - 1 &&
+    for (; next != nullptr && n + next->may_await < SESSION_MESSAGE_OPS - 1 &&
            !(next->order > first &&
              awaits_commit_locked(session, next, is_interleaved));
          next = TAILQ_NEXT(next, link)) {
         n += 1u + next->may_await;
     }
-    return next != NULL ? next->order - 1 : session->last_order;
+    return next != nullptr ? next->order - 1 : session->last_order;
 }
 
 void session_queue_withdraw_locked(struct session_shard *shard,
                                    struct deferred *op)
 {
-    assert(op->result != NULL); /* a deferred op is a promise (W1) */
+    assert(op->result != nullptr); /* a deferred op is a promise (W1) */
     TAILQ_REMOVE(&shard->queue, op, link);
     shard->n_deferred--;
     session_end_op_locked(shard, op->op, false);

@@ -23,7 +23,7 @@ void session_record_locked(struct session *session)
     struct arena arena = { 0 };
     Gabion__SavedSession *saved;
 
-    if (session->ledger == NULL) {
+    if (session->ledger == nullptr) {
         return;
     }
     saved = session_describe_locked(session, &arena);
@@ -39,7 +39,7 @@ void session_record_locked(struct session *session)
 
 void session_use_number_locked(struct session *session)
 {
-    if (session->ledger != NULL && --session->n_reserved == 0) {
+    if (session->ledger != nullptr && --session->n_reserved == 0) {
         session_record_locked(session);
     }
 }
@@ -58,7 +58,7 @@ static bool is_step(const struct session *session,
                     const Gabion__Op *op,
                     struct call_step_record *ret_step)
 {
-    return session->ledger != NULL && !op->is_granted &&
+    return session->ledger != nullptr && !op->is_granted &&
            call_step_of_op(op, ret_step);
 }
 
@@ -70,7 +70,7 @@ void session_number_op_locked(struct session *session,
 
     op->session = shard->number;
     op->writer = session->writer;
-    if (session->config.qualify != NULL) {
+    if (session->config.qualify != nullptr) {
         session->config.qualify(session->config.context, op);
     }
     session_stamp_op_locked(session, op);
@@ -91,16 +91,16 @@ void session_record_result(struct session *session,
                            int rc,
                            const Gabion__SubmitReply *reply)
 {
-    const Gabion__OpResult *result = rc == 0 ? reply->result[0] : NULL;
-    int error = result != NULL ? result->error : -rc;
+    const Gabion__OpResult *result = rc == 0 ? reply->result[0] : nullptr;
+    int error = result != nullptr ? result->error : -rc;
     struct call_step_record step;
 
     if (!is_step(session, op, &step)) {
         return;
     }
-    if (result != NULL ? error == ESTALE : error != ENOSPC) {
+    if (result != nullptr ? error == ESTALE : error != ENOSPC) {
         step.outcome.state = GABION__OUTCOME_STATE__OUTCOME_FORGOTTEN;
-    } else if (result == NULL || error != 0) {
+    } else if (result == nullptr || error != 0) {
         step.outcome.state = GABION__OUTCOME_STATE__OUTCOME_NOT_APPLIED;
     } else {
         if (op->body_case == GABION__OP__BODY_CLONE) {
@@ -139,7 +139,7 @@ static void note_cancelled_locked(struct session *session,
 void session_record_op_locked(struct session *session,
                               struct deferred *deferred)
 {
-    if (session->ledger == NULL || deferred->result != NULL) {
+    if (session->ledger == nullptr || deferred->result != nullptr) {
         return;
     }
     if (deferred->id == 0) {
@@ -198,7 +198,7 @@ static void load_sequence_locked(const struct session *session,
     if (op->sequence == 0 || op->session != shard->number) {
         return;
     }
-    if (op->session == session->number && before != NULL &&
+    if (op->session == session->number && before != nullptr &&
         before->op->sequence == 0) {
         op->sequence = 0;
     } else {
@@ -212,7 +212,7 @@ int session_load_op(struct session *session, const Gabion__SavedOp *saved)
     struct deferred *deferred =
         session_deferred_new(saved->op, saved->ino, saved->n_ino);
 
-    if (deferred == NULL) {
+    if (deferred == nullptr) {
         return -ENOMEM;
     }
     deferred->op->n_seen = saved->op->is_late ? deferred->n_seen : 0;

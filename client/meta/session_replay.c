@@ -46,8 +46,8 @@ static struct deferred *next_in_doubt_locked(const struct session *session,
                                              struct deferred *deferred,
                                              uint64_t number)
 {
-    while (deferred != NULL &&
-           (deferred->result != NULL || deferred->op->sequence == 0 ||
+    while (deferred != nullptr &&
+           (deferred->result != nullptr || deferred->op->sequence == 0 ||
             deferred->number == session->number ||
             (number != 0 && deferred->number != number))) {
         deferred = TAILQ_NEXT(deferred, link);
@@ -74,7 +74,7 @@ static int probe_locked(struct session *session,
     int rc;
 
     assert(shard->is_sending); /* so the ops stay in the queue */
-    for (struct deferred *d = first; d != NULL;
+    for (struct deferred *d = first; d != nullptr;
          d = next_in_doubt_locked(session, TAILQ_NEXT(d, link), probe.number)) {
         assert(n < SEQUENCE_WINDOW_SIZE);
         probe.sequences[n] = d->op->sequence;
@@ -103,7 +103,7 @@ int session_take_over_lost(struct session *session,
     (void)pthread_mutex_lock(&session->lock);
     while (shard->queue_number != session->number &&
            (sent = next_in_doubt_locked(session, TAILQ_FIRST(&shard->queue),
-                                        0)) != NULL) {
+                                        0)) != nullptr) {
         rc = probe_locked(session, shard, sent, deadline_ms);
         if (rc != 0) {
             (void)pthread_mutex_unlock(&session->lock);
@@ -111,9 +111,9 @@ int session_take_over_lost(struct session *session,
         }
     }
     for (struct deferred *d = TAILQ_FIRST(&shard->queue);
-         d != NULL && shard->queue_number != session->number;
+         d != nullptr && shard->queue_number != session->number;
          d = TAILQ_NEXT(d, link)) {
-        if (d->number != session->number && d->result != NULL) {
+        if (d->number != session->number && d->result != nullptr) {
             rc = -EIO;
         } else if (d->number != session->number) {
             take_over(d, session->number);
@@ -157,12 +157,12 @@ static bool has_deferred_commit_locked(const struct deferred *deferred)
 {
     const struct deferred *later = TAILQ_NEXT(deferred, link);
 
-    while (later != NULL &&
+    while (later != nullptr &&
            (later->op->body_case != GABION__OP__BODY_COMMIT_WRITES ||
             later->inos[0] != deferred->op->create->ino)) {
         later = TAILQ_NEXT(later, link);
     }
-    return later != NULL;
+    return later != nullptr;
 }
 
 bool session_conflict_loses_data_locked(const struct deferred *deferred)
@@ -199,7 +199,7 @@ static ProtobufCBinaryData *name_used(const Gabion__Op *op,
         op->unlink->parent == parent && wire_equals(&op->unlink->name, name)) {
         return &op->unlink->name;
     }
-    return NULL;
+    return nullptr;
 }
 
 /* `name` is part of the op, which gives it to `ino` in `parent`. */
@@ -210,7 +210,7 @@ static bool change_name(struct session *session,
                         ProtobufCBinaryData *name)
 {
     struct deferred *next = deferred;
-    ProtobufCBinaryData *later = NULL;
+    ProtobufCBinaryData *later = nullptr;
     ProtobufCBinaryData other;
     ProtobufCBinaryData copy;
 
@@ -223,10 +223,10 @@ static bool change_name(struct session *session,
               ino, parent);
     session_count_conflict(session);
     LOCK_GUARD(&session->lock);
-    while (later == NULL && (next = TAILQ_NEXT(next, link)) != NULL) {
+    while (later == nullptr && (next = TAILQ_NEXT(next, link)) != nullptr) {
         later = name_used(next->op, parent, ino, name);
     }
-    if (later != NULL && session_conflict_name(*name, ino, &copy) == 0) {
+    if (later != nullptr && session_conflict_name(*name, ino, &copy) == 0) {
         free(later->data);
         *later = copy;
         session_record_op_locked(session, next);
@@ -278,7 +278,7 @@ bool session_rename_conflict(struct session *session,
 {
     const Gabion__Op *op = deferred->op;
 
-    if (session->config.name_taken == NULL) {
+    if (session->config.name_taken == nullptr) {
         return false;
     }
     if (result->error == EPERM && op->is_late && !op->ignores_flags) {
@@ -304,7 +304,7 @@ int session_relocate_conflict(struct session *session,
                       (op->body_case == GABION__OP__BODY_CREATE ||
                        op->body_case == GABION__OP__BODY_LINK);
 
-    return is_refused && session->relocate != NULL
+    return is_refused && session->relocate != nullptr
                ? session->relocate(session->config.context, op)
                : -EPERM;
 }

@@ -42,20 +42,20 @@ uint64_t session_op_changed_ino(const Gabion__Op *op)
 
 void session_result_clear(struct session_result *result)
 {
-    gabion__submit_reply__free_unpacked(result->reply, NULL);
-    result->reply = NULL;
-    result->op = NULL;
+    gabion__submit_reply__free_unpacked(result->reply, nullptr);
+    result->reply = nullptr;
+    result->op = nullptr;
 }
 
 const Gabion__Attr *session_result_attr(const struct session_result *result,
                                         uint64_t ino)
 {
-    for (size_t i = 0; result->op != NULL && i < result->op->n_attr; i++) {
+    for (size_t i = 0; result->op != nullptr && i < result->op->n_attr; i++) {
         if (result->op->attr[i]->ino == ino) {
             return result->op->attr[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* -------------------------------------------------------------- one attempt */
@@ -73,7 +73,7 @@ void session_add_abandoned_locked(const struct session_shard *shard,
 void session_clear_abandoned(Gabion__Op *op)
 {
     op->n_given_up = 0;
-    op->given_up = NULL;
+    op->given_up = nullptr;
 }
 
 /* Ops that do not fit in the window are dropped from the submission. */
@@ -147,7 +147,7 @@ void session_notify_abandoned(struct session *session, uint32_t index, int rc)
     bool is_reply = rc == 0 || rc == -ENOSPC || rc == -ENOLCK ||
                     rc == -ESTALE || rc == -EACCES;
 
-    if (!is_reply && session->config.abandoned != NULL) {
+    if (!is_reply && session->config.abandoned != nullptr) {
         session->config.abandoned(session->config.context, index);
     }
 }
@@ -204,7 +204,7 @@ static int submit_once(struct session *session,
     if (rc != 0) {
         return rc;
     }
-    rc = session->config.is_fenced != NULL &&
+    rc = session->config.is_fenced != nullptr &&
                  session->config.is_fenced(session->config.context,
                                            submission->ops[0])
              ? -EIO
@@ -256,9 +256,9 @@ int session_send_numbered(struct meta_client *meta,
 
     assert(op->sequence != 0);
     op->now_ns = clock_real_ns();
-    ret_result->reply = NULL;
+    ret_result->reply = nullptr;
     rc = meta_client_submit(meta, &submission, &ret_result->reply);
-    ret_result->op = rc == 0 ? ret_result->reply->result[0] : NULL;
+    ret_result->op = rc == 0 ? ret_result->reply->result[0] : nullptr;
     return rc;
 }
 

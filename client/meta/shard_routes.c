@@ -89,7 +89,7 @@ static struct node *find_node(struct table *table, uint32_t id)
             return &table->nodes[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* The caller clears the table, also after an error. */
@@ -102,7 +102,7 @@ static int make_table(struct rpc_client *rpc,
     table->n_nodes = map->n_nodes;
     table->nodes = calloc(map->n_nodes + 1, sizeof *table->nodes);
     table->routes = calloc(map->n_shards + 1, sizeof *table->routes);
-    rc = table->nodes != NULL && table->routes != NULL ? 0 : -ENOMEM;
+    rc = table->nodes != nullptr && table->routes != nullptr ? 0 : -ENOMEM;
     for (size_t i = 0; i < map->n_nodes && rc == 0; i++) {
         table->nodes[i].id = map->nodes[i].id;
         rc = rpc_client_node(rpc, map->nodes[i].id, map->nodes[i].address,
@@ -116,7 +116,7 @@ static int make_table(struct rpc_client *rpc,
         rc = route->n_replicas > 0 ? 0 : -EINVAL;
         for (size_t j = 0; j < route->n_replicas && rc == 0; j++) {
             route->replicas[j] = find_node(table, map->shards[i].replicas[j]);
-            rc = route->replicas[j] != NULL ? 0 : -EINVAL;
+            rc = route->replicas[j] != nullptr ? 0 : -EINVAL;
         }
     }
     return rc;
@@ -129,11 +129,11 @@ int shard_routes_new(struct rpc_client *rpc,
     struct shard_routes *routes = calloc(1, sizeof *routes);
     int rc;
 
-    if (routes == NULL) {
+    if (routes == nullptr) {
         return -ENOMEM;
     }
     routes->rpc = rpc;
-    (void)pthread_mutex_init(&routes->lock, NULL);
+    (void)pthread_mutex_init(&routes->lock, nullptr);
     rc = shard_routes_set_map(routes, map);
     if (rc != 0) {
         shard_routes_free(routes);
@@ -145,7 +145,7 @@ int shard_routes_new(struct rpc_client *rpc,
 
 void shard_routes_free(struct shard_routes *routes)
 {
-    if (routes != NULL) {
+    if (routes != nullptr) {
         clear_table(&routes->table);
         (void)pthread_mutex_destroy(&routes->lock);
         free(routes);
@@ -158,7 +158,7 @@ static void keep_leaders(struct table *old, struct table *new, size_t n_shards)
     for (size_t i = 0; i < new->n_nodes; i++) {
         const struct node *node = find_node(old, new->nodes[i].id);
 
-        if (node != NULL && node->peer == new->nodes[i].peer) {
+        if (node != nullptr && node->peer == new->nodes[i].peer) {
             new->nodes[i] = *node;
         }
     }
@@ -335,7 +335,7 @@ static struct node *note_reply_locked(struct shard_routes *routes,
 {
     struct node *node = find_node(&routes->table, target->node);
 
-    if (node != NULL) {
+    if (node != nullptr) {
         node->reply_stamp = ++routes->clock;
         node->is_failing = false;
     }
@@ -351,8 +351,8 @@ void shard_routes_replied(struct shard_routes *routes,
 
     route->has_timed_out = false;
     /* A reply that was delayed does not identify the current leader. */
-    if (note_reply_locked(routes, target) != NULL &&
-        route->replicas[index] != NULL &&
+    if (note_reply_locked(routes, target) != nullptr &&
+        route->replicas[index] != nullptr &&
         route->replicas[index]->id == target->node &&
         (route->leader_generation == target->leader_generation ||
          route->reason != REASON_REPLY)) {
@@ -371,13 +371,13 @@ bool shard_routes_not_leader(struct shard_routes *routes,
     int64_t now_ms = clock_mono_ms();
     struct node *hinted = find_node(&routes->table, leader);
 
-    if (hinted != NULL && now_ms - hinted->failed_ms >= NAMED_SKIP_MS) {
+    if (hinted != nullptr && now_ms - hinted->failed_ms >= NAMED_SKIP_MS) {
         hinted->is_named = true;
     }
     if (route->replicas[route->leader]->id != target->node) {
         return route->reason != REASON_GUESS; /* another call has moved on */
     }
-    if (hinted != NULL && leader != target->node &&
+    if (hinted != nullptr && leader != target->node &&
         find_replica(route, leader) == route->n_replicas &&
         !has_just_failed(route, hinted, now_ms)) {
         route->replicas[route->n_replicas] = hinted;
@@ -402,7 +402,7 @@ void shard_routes_failed(struct shard_routes *routes,
     struct route *route = &routes->table.routes[target->shard];
     struct node *node = find_node(&routes->table, target->node);
 
-    if (node != NULL && node->reply_stamp < target->request_stamp) {
+    if (node != nullptr && node->reply_stamp < target->request_stamp) {
         node->is_failing = true;
         node->is_named = false;
         node->failed_ms = now_ms;
@@ -455,7 +455,7 @@ bool shard_routes_is_stuck(struct shard_routes *routes,
     const struct route *route = &routes->table.routes[target->shard];
     const struct node *node = find_node(&routes->table, target->node);
 
-    return node == NULL ||
+    return node == nullptr ||
            (route->reason == REASON_REPLY &&
             route->replicas[route->leader]->id != target->node) ||
            (node->reply_stamp < target->request_stamp &&

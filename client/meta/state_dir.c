@@ -18,12 +18,12 @@
 /* Owned by the caller; NULL: out of memory, or `base` is no absolute path. */
 static char *join(const char *base, const char *middle, const char *name)
 {
-    char *path = NULL;
+    char *path = nullptr;
 
-    return base != NULL && *base == '/' &&
+    return base != nullptr && *base == '/' &&
                    asprintf(&path, "%s%s/gabion/%s", base, middle, name) >= 0
                ? path
-               : NULL;
+               : nullptr;
 }
 
 /* NOLINTBEGIN(concurrency-mt-unsafe): no thread changes the environment */
@@ -31,7 +31,7 @@ char *state_dir_lasting_path(const char *name)
 {
     char *path = join(getenv("XDG_STATE_HOME"), "", name);
 
-    if (path != NULL) {
+    if (path != nullptr) {
         return path;
     }
     return geteuid() == 0 ? join("/var/lib", "", name)
@@ -49,7 +49,7 @@ int state_dir_make(const char *path)
 {
     char above[PATH_MAX];
 
-    for (const char *end = strchr(path + 1, '/'); end != NULL;
+    for (const char *end = strchr(path + 1, '/'); end != nullptr;
          end = strchr(end + 1, '/')) {
         (void)snprintf(above, sizeof above, "%.*s", (int)(end - path), path);
         (void)mkdir(above, 0755);
@@ -60,11 +60,11 @@ int state_dir_make(const char *path)
 int state_dir_open(const char *name, DIR **ret_dir)
 {
     char *path = folder_path(name);
-    int rc = path != NULL ? state_dir_make(path) : -ENOENT;
+    int rc = path != nullptr ? state_dir_make(path) : -ENOENT;
 
     if (rc == 0) {
         *ret_dir = opendir(path);
-        rc = *ret_dir != NULL ? 0 : -errno;
+        rc = *ret_dir != nullptr ? 0 : -errno;
     }
     free(path);
     return rc;

@@ -18,7 +18,7 @@ struct entry {
 void unsaved_init(struct unsaved *set, struct ledger *ledger)
 {
     *set = (struct unsaved){ .ledger = ledger };
-    (void)pthread_mutex_init(&set->lock, NULL);
+    (void)pthread_mutex_init(&set->lock, nullptr);
 }
 
 void unsaved_close(struct unsaved *set)
@@ -42,12 +42,12 @@ static void add_loss(struct unsaved *set, uint64_t ino, bool is_inherited)
     struct entry *entry;
 
     LOCK_GUARD(&set->lock);
-    if (find_locked(set, ino) != NULL) {
+    if (find_locked(set, ino) != nullptr) {
         return;
     }
     ledger_put_all(set->ledger, &record, 1);
     entry = malloc(sizeof *entry);
-    if (entry == NULL) {
+    if (entry == nullptr) {
         abort();
     }
     *entry = (struct entry){ .ino = ino, .is_inherited = is_inherited };
@@ -58,7 +58,7 @@ static void add_loss(struct unsaved *set, uint64_t ino, bool is_inherited)
 
 void unsaved_note_loss(struct unsaved *set, uint64_t ino)
 {
-    if (set != NULL && ino != 0) {
+    if (set != nullptr && ino != 0) {
         add_loss(set, ino, false);
     }
 }
@@ -71,7 +71,7 @@ void unsaved_inherit_loss(struct unsaved *set, uint64_t ino)
 bool unsaved_has_loss(struct unsaved *set, uint64_t ino)
 {
     LOCK_GUARD(&set->lock);
-    return find_locked(set, ino) != NULL;
+    return find_locked(set, ino) != nullptr;
 }
 
 bool unsaved_take_loss(struct unsaved *set, uint64_t ino)
@@ -81,9 +81,9 @@ bool unsaved_take_loss(struct unsaved *set, uint64_t ino)
     }
     LOCK_GUARD(&set->lock);
     struct entry *entry = find_locked(set, ino);
-    bool is_inherited = entry != NULL && entry->is_inherited;
+    bool is_inherited = entry != nullptr && entry->is_inherited;
 
-    if (entry != NULL) {
+    if (entry != nullptr) {
         call_note_report(set->ledger, ino);
         ledger_erase(set->ledger, LEDGER_KEY(LEDGER_LOSSES, ino, 0));
         hash_table_remove(&set->entries, &entry->link);

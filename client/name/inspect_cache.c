@@ -76,12 +76,12 @@ int inspect_cache_new(struct inode_table *inodes,
 {
     struct inspect_cache *cache = calloc(1, sizeof *cache);
 
-    if (cache == NULL) {
+    if (cache == nullptr) {
         return -ENOMEM;
     }
     cache->inodes = inodes;
     cache->size_max = size_max;
-    (void)pthread_mutex_init(&cache->lock, NULL);
+    (void)pthread_mutex_init(&cache->lock, nullptr);
     TAILQ_INIT(&cache->lru);
     *ret_cache = cache;
     return 0;
@@ -89,7 +89,7 @@ int inspect_cache_new(struct inode_table *inodes,
 
 void inspect_cache_free(struct inspect_cache *cache)
 {
-    if (cache == NULL) {
+    if (cache == nullptr) {
         return;
     }
     HASH_TABLE_FOR_EACH (link, &cache->entries) {
@@ -120,14 +120,14 @@ static struct inspect_entry *find_locked(const struct inspect_cache *cache,
             return entry;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* `entry` may be NULL. */
 static void drop_locked(struct inspect_cache *cache,
                         struct inspect_entry *entry)
 {
-    if (entry != NULL) {
+    if (entry != nullptr) {
         hash_table_remove(&cache->entries, &entry->link);
         TAILQ_REMOVE(&cache->lru, entry, lru_link);
         cache->size -= sizeof *entry + entry->name_size + entry->result_size;
@@ -145,18 +145,18 @@ static struct inspect_entry *replace_locked(struct inspect_cache *cache,
     struct inspect_entry *entry = find_locked(cache, query->ino, query->name);
     struct inspect_directory self = { .ino = query->ino };
 
-    self = entry != NULL ? entry->self : self;
+    self = entry != nullptr ? entry->self : self;
     drop_locked(cache, entry);
     entry = TAILQ_FIRST(&cache->lru);
-    while (entry != NULL && cache->size + size > cache->size_max) {
+    while (entry != nullptr && cache->size + size > cache->size_max) {
         struct inspect_entry *newer = TAILQ_NEXT(entry, lru_link);
 
         drop_locked(cache, entry);
         entry = newer;
     }
     entry = malloc(size);
-    if (entry == NULL) {
-        return NULL;
+    if (entry == nullptr) {
+        return nullptr;
     }
     *entry = (struct inspect_entry){ .parent = query->ino,
                                      .self = self,
@@ -236,7 +236,7 @@ void inspect_cache_begin_change(struct inspect_cache *cache,
                                 uint64_t parent,
                                 const char *name)
 {
-    if (cache != NULL && name != NULL) {
+    if (cache != nullptr && name != nullptr) {
         LOCK_GUARD(&cache->lock);
         fence_of(cache, parent, wire_text(name))->n_changing++;
         drop_locked(cache, find_locked(cache, parent, wire_text(name)));
@@ -247,7 +247,7 @@ void inspect_cache_end_change(struct inspect_cache *cache,
                               uint64_t parent,
                               const char *name)
 {
-    if (cache != NULL && name != NULL) {
+    if (cache != nullptr && name != nullptr) {
         struct inspect_fence *fence = fence_of(cache, parent, wire_text(name));
 
         LOCK_GUARD(&cache->lock);
@@ -259,7 +259,7 @@ void inspect_cache_end_change(struct inspect_cache *cache,
 
 void inspect_cache_op_abandoned(struct inspect_cache *cache)
 {
-    if (cache != NULL) {
+    if (cache != nullptr) {
         LOCK_GUARD(&cache->lock);
         cache->in_doubt_until_ms = clock_mono_ms() + ABANDONED_MS;
     }
@@ -278,24 +278,24 @@ Gabion__InodeInfo *inspect_cache_find(struct inspect_cache *cache,
     LOCK_GUARD(&cache->lock);
     struct inspect_entry *entry = find_locked(cache, query->ino, query->name);
 
-    assert(query->name.data != NULL && query->writer == 0);
-    if (entry != NULL && validate_locked(cache, entry) &&
+    assert(query->name.data != nullptr && query->writer == 0);
+    if (entry != nullptr && validate_locked(cache, entry) &&
         (entry->has_layout || query->n_extents == 0)) {
         TAILQ_REMOVE(&cache->lru, entry, lru_link);
         TAILQ_INSERT_TAIL(&cache->lru, entry, lru_link);
-        return gabion__inode_info__unpack(NULL, entry->result_size,
+        return gabion__inode_info__unpack(nullptr, entry->result_size,
                                           entry->bytes + entry->name_size);
     }
     if (is_for_directory(query)) {
         query->wants_lease =
-            entry != NULL && may_lease_locked(cache, &entry->self);
+            entry != nullptr && may_lease_locked(cache, &entry->self);
     } else {
         query->wants_lease =
-            entry != NULL && query->offset == 0 &&
+            entry != nullptr && query->offset == 0 &&
             may_lease_locked(cache, directory_locked(cache, query->ino));
     }
     (void)replace_locked(cache, query, 0);
-    return NULL;
+    return nullptr;
 }
 
 /* Object lock always decides by the shard's present state. */
@@ -307,8 +307,8 @@ static bool can_cache(const Gabion__InodeQuery *query,
     }
     return info->is_parent_shared && info->attr->is_shared &&
            S_ISREG(info->attr->mode) && info->attr->nlink == 1 &&
-           info->retention == NULL &&
-           (info->layout == NULL || info->layout->end);
+           info->retention == nullptr &&
+           (info->layout == nullptr || info->layout->end);
 }
 
 void inspect_cache_put(struct inspect_cache *cache,
@@ -319,7 +319,7 @@ void inspect_cache_put(struct inspect_cache *cache,
     const struct inspect_fence *fence =
         fence_of(cache, query->ino, query->name);
     size_t size = gabion__inode_info__get_packed_size(info);
-    struct inspect_entry *entry = NULL;
+    struct inspect_entry *entry = nullptr;
 
     assert(query->wants_lease && query->offset == 0);
     LOCK_GUARD(&cache->lock);
@@ -331,15 +331,15 @@ void inspect_cache_put(struct inspect_cache *cache,
         clock_mono_ms() >= cache->in_doubt_until_ms) {
         entry = replace_locked(cache, query, size);
     }
-    if (entry != NULL) {
+    if (entry != nullptr) {
         entry->ino = info->attr->ino;
         entry->stamp = stamp;
-        entry->has_layout = info->layout != NULL;
+        entry->has_layout = info->layout != nullptr;
         (void)gabion__inode_info__pack(info, entry->bytes + entry->name_size);
     }
     if (is_for_directory(query) && info->attr->is_shared) {
         entry = find_locked(cache, query->ino, query->name);
-        if (entry != NULL) {
+        if (entry != nullptr) {
             entry->self.leased = stamp;
         }
     }

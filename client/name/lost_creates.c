@@ -36,11 +36,11 @@ int lost_creates_new(struct inode_table *inodes,
 {
     struct lost_creates *creates = calloc(1, sizeof *creates);
 
-    if (creates == NULL) {
+    if (creates == nullptr) {
         return -ENOMEM;
     }
     creates->inodes = inodes;
-    (void)pthread_mutex_init(&creates->lock, NULL);
+    (void)pthread_mutex_init(&creates->lock, nullptr);
     *ret_creates = creates;
     return 0;
 }
@@ -50,10 +50,10 @@ void lost_creates_free(struct lost_creates *creates)
 {
     struct lost_create *next;
 
-    if (creates == NULL) {
+    if (creates == nullptr) {
         return;
     }
-    for (struct lost_create *lost = LIST_FIRST(&creates->list); lost != NULL;
+    for (struct lost_create *lost = LIST_FIRST(&creates->list); lost != nullptr;
          lost = next) {
         next = LIST_NEXT(lost, link);
         free(lost);
@@ -71,7 +71,7 @@ int lost_creates_add(struct lost_creates *creates,
     struct lost_create *lost = malloc(sizeof *lost);
 
     assert(thread != 0);
-    if (lost == NULL) {
+    if (lost == nullptr) {
         return -ENOMEM;
     }
     *lost = (struct lost_create){ .thread = thread,
@@ -130,7 +130,7 @@ void lost_creates_end(struct lost_creates *creates,
 {
     struct lost_create *lost;
 
-    while ((lost = take_ended(creates, thread, ino)) != NULL) {
+    while ((lost = take_ended(creates, thread, ino)) != nullptr) {
         inode_forget(creates->inodes, lost->ino, 1);
         free(lost);
     }

@@ -18,8 +18,8 @@ bool name_dir_is_current(const struct name_cache *cache,
 {
     struct inode_table *inodes = cache->config.inodes;
 
-    if (dir == NULL || dir->cover == NAME_LEASED) {
-        return dir != NULL && inode_table_ownership_is_valid(inodes);
+    if (dir == nullptr || dir->cover == NAME_LEASED) {
+        return dir != nullptr && inode_table_ownership_is_valid(inodes);
     }
     if (dir->synced > began) {
         return inode_is_untouched(inodes, dir->ino, dir->own_stamp);
@@ -64,8 +64,8 @@ static int find_locked(struct name_cache *cache,
     query->is_shared = dir->cover == NAME_SHARED;
     query->stamp =
         query->is_shared ? MAX(dir->synced, entry->stamp) : query->began;
-    if (entry->attr != NULL && (entry->attr->stamp > query->began ||
-                                name_attr_is_valid(cache, entry->attr))) {
+    if (entry->attr != nullptr && (entry->attr->stamp > query->began ||
+                                   name_attr_is_valid(cache, entry->attr))) {
         query->attr = entry->attr->attr;
         query->attr_stamp = entry->attr->stamp;
     }
@@ -101,7 +101,7 @@ uint64_t name_cache_hint(struct name_cache *cache,
     NAME_CACHE_GUARD(cache);
     const struct name_entry *entry = name_entry_find(cache, parent, name);
 
-    if (entry != NULL &&
+    if (entry != nullptr &&
         (name_entry_is_live(entry) || !name_dir_lacks(entry->dir, name))) {
         return entry->target.ino;
     }
@@ -115,7 +115,7 @@ void name_cache_learn(struct name_cache *cache, const struct name_query *query)
     NAME_CACHE_GUARD(cache);
     struct name_dir *dir = name_dir_use(cache, query->parent);
 
-    if (dir == NULL) {
+    if (dir == nullptr) {
         return;
     }
     const struct name_entry *entry =
@@ -126,7 +126,7 @@ void name_cache_learn(struct name_cache *cache, const struct name_query *query)
     bool is_leased = dir->cover == NAME_LEASED;
     bool is_late = query->stamp < dir->fence || (is_leased && !is_current);
 
-    if ((entry != NULL && entry->stamp > query->stamp) ||
+    if ((entry != nullptr && entry->stamp > query->stamp) ||
         ((is_late || is_leased) && name_entry_is_live(entry))) {
         return;
     }
@@ -156,7 +156,7 @@ static void merge_entry(struct name_cache *cache,
     memcpy(name, from->name.data, from->name.len);
     name[from->name.len] = '\0';
     entry = name_entry_set(cache, dir, name, &state);
-    if (entry != NULL && from->attr != NULL) {
+    if (entry != nullptr && from->attr != nullptr) {
         name_entry_set_attr(cache, entry, from->attr, stamp);
     }
 }
@@ -171,7 +171,7 @@ void name_cache_merge(struct name_cache *cache,
     struct name_dir *dir = name_dir_use(cache, request->ino);
     bool is_current = name_dir_is_current(cache, dir, UINT64_MAX);
 
-    if (dir == NULL || stamp < dir->fence ||
+    if (dir == nullptr || stamp < dir->fence ||
         (dir->cover == NAME_LEASED && !is_current) ||
         !inode_is_untouched(cache->config.inodes, dir->ino, stamp)) {
         return;
@@ -187,7 +187,8 @@ void name_cache_merge(struct name_cache *cache,
     dir->version = reply->version;
     dir->next_cookie = dir->next_predicted = reply->next_cookie;
     dir->predicted_from = MAX(dir->predicted_from, stamp);
-    dir->n_reported = reply->attr != NULL ? reply->attr->size : dir->n_reported;
+    dir->n_reported =
+        reply->attr != nullptr ? reply->attr->size : dir->n_reported;
     dir->usage.is_used = false;
     if (request->after == 0 && reply->end) {
         name_dir_drop_filter(cache, dir);
@@ -221,7 +222,8 @@ static int put_locked(struct name_cache *cache,
 
     raise_fence(cache, dir);
     state.stamp = dir->fence;
-    return name_entry_set(cache, dir, name, &state) == NULL && target.ino != 0
+    return name_entry_set(cache, dir, name, &state) == nullptr &&
+                   target.ino != 0
                ? -ENOMEM
                : 0;
 }
@@ -238,15 +240,16 @@ void name_cache_note(struct name_cache *cache,
     NAME_CACHE_GUARD(cache);
     struct name_dir *dir = name_dir_use(cache, parent);
 
-    if (dir != NULL) {
+    if (dir != nullptr) {
         dir->next_predicted = 0;
     }
-    if (dir != NULL && dir->cover != NAME_LEASED) {
-        if (change == NULL || dir->synced > change->began) {
+    if (dir != nullptr && dir->cover != NAME_LEASED) {
+        if (change == nullptr || dir->synced > change->began) {
             name_dir_restart(cache, dir);
         }
         (void)put_locked(cache, dir, name, target);
-        if (change != NULL && is_last && change->previous <= dir->own_stamp) {
+        if (change != nullptr && is_last &&
+            change->previous <= dir->own_stamp) {
             dir->own_stamp = MAX(dir->own_stamp, change->ended);
         }
     }
@@ -260,7 +263,7 @@ int name_cache_put(struct name_cache *cache,
     NAME_CACHE_GUARD(cache);
     struct name_dir *dir = name_dir_use(cache, parent);
 
-    assert(dir != NULL && dir->cover == NAME_LEASED);
+    assert(dir != nullptr && dir->cover == NAME_LEASED);
     return put_locked(cache, dir, name, target);
 }
 
@@ -271,7 +274,7 @@ void name_cache_discard(struct name_cache *cache, uint64_t ino)
                                  ? hash_table_find(&cache->dirs, hash_u64(ino))
                                  : hash_table_first(&cache->dirs);
 
-    while (link != NULL) {
+    while (link != nullptr) {
         struct name_dir *dir = HASH_ENTRY(link, struct name_dir, link);
 
         set_cover(cache, dir, NAME_UNCOVERED, 0);
@@ -280,8 +283,8 @@ void name_cache_discard(struct name_cache *cache, uint64_t ino)
             name_entry_pin(cache, TAILQ_FIRST(&dir->pinned), false);
         }
         (void)name_dir_use(cache, dir->ino); /* it is evictable again */
-        link =
-            ino != NAME_CACHE_ALL ? NULL : hash_table_next(&cache->dirs, link);
+        link = ino != NAME_CACHE_ALL ? nullptr
+                                     : hash_table_next(&cache->dirs, link);
     }
 }
 
@@ -295,8 +298,8 @@ int name_cache_lease(struct name_cache *cache,
     NAME_CACHE_GUARD(cache);
     struct name_dir *dir = name_dir_use(cache, ino);
 
-    if (dir == NULL || dir->cover == NAME_LEASED) {
-        return dir == NULL ? -ENOMEM : -EEXIST;
+    if (dir == nullptr || dir->cover == NAME_LEASED) {
+        return dir == nullptr ? -ENOMEM : -EEXIST;
     }
     assert(TAILQ_EMPTY(&dir->pinned));
     if (n_names == 0 || !name_dir_is_current(cache, dir, granted)) {
@@ -320,15 +323,15 @@ void name_cache_release(struct name_cache *cache,
 
     (void)pthread_mutex_lock(&cache->lock);
     dir = name_dir_find(cache, ino);
-    if (dir != NULL && dir->cover == NAME_LEASED) {
+    if (dir != nullptr && dir->cover == NAME_LEASED) {
         set_cover(cache, dir, NAME_UNCOVERED, 0);
         (void)name_dir_use(cache, ino);
     }
-    while (dir != NULL && !TAILQ_EMPTY(&dir->pinned)) {
+    while (dir != nullptr && !TAILQ_EMPTY(&dir->pinned)) {
         uint64_t child = TAILQ_FIRST(&dir->pinned)->target.ino;
 
         name_entry_pin(cache, TAILQ_FIRST(&dir->pinned), false);
-        if (unpinned != NULL) {
+        if (unpinned != nullptr) {
             name_cache_unlock(cache);
             unpinned(context, child);
             (void)pthread_mutex_lock(&cache->lock);
@@ -343,7 +346,7 @@ bool name_cache_is_leased(struct name_cache *cache, uint64_t ino)
     NAME_CACHE_GUARD(cache);
     const struct name_dir *dir = name_dir_find(cache, ino);
 
-    return dir != NULL && dir->cover == NAME_LEASED;
+    return dir != nullptr && dir->cover == NAME_LEASED;
 }
 
 size_t name_cache_n_leased(struct name_cache *cache)
@@ -361,13 +364,13 @@ int name_cache_check_empty(struct name_cache *cache, uint64_t ino)
     NAME_CACHE_GUARD(cache);
     const struct name_dir *dir = name_dir_find(cache, ino);
 
-    if (dir == NULL || dir->cover != NAME_LEASED) {
+    if (dir == nullptr || dir->cover != NAME_LEASED) {
         return -ERR_NEEDS_SHARD;
     }
     if (dir->n_listed + dir->n_unlisted > 0) {
         return -ENOTEMPTY;
     }
-    return dir->scanned == NAME_COOKIE_END && dir->filter == NULL
+    return dir->scanned == NAME_COOKIE_END && dir->filter == nullptr
                ? 0
                : -ERR_NEEDS_SHARD;
 }

@@ -86,13 +86,13 @@ static void merge_subtree_locked(struct name_cache *cache,
         struct name_dir *dir = name_dir_use(cache, request.ino);
 
         /* One page must not replace a large copy. */
-        if (dir != NULL && (page->end || dir->scanned == 0) &&
+        if (dir != nullptr && (page->end || dir->scanned == 0) &&
             meta_client_shard(cache->config.meta, dir->ino) == shard) {
             name_cache_merge(cache, &request, page, stamp);
             dir->usage.is_unpaid = true;
         }
         cache->budget -= MIN(cache->budget, page->n_entry + SUBTREE_DIR_COST);
-        gabion__read_dir_reply__free_unpacked(page, NULL);
+        gabion__read_dir_reply__free_unpacked(page, nullptr);
     }
 }
 
@@ -104,8 +104,8 @@ static inode_stamp prepare(struct name_cache *cache,
     inode_stamp stamp = inode_table_now(cache->config.inodes);
     struct name_dir *dir = name_dir_use(cache, request->ino);
 
-    request->since = dir != NULL ? dir->version : 0;
-    if (dir != NULL && request->after == 0 && request->plus) {
+    request->since = dir != nullptr ? dir->version : 0;
+    if (dir != nullptr && request->after == 0 && request->plus) {
         if (dir->usage.fetched_ms == 0 ||
             clock_mono_ms() - dir->usage.fetched_ms > SUBTREE_REST_MS) {
             name_walk_plan(cache, request);
@@ -154,7 +154,7 @@ static void set_attr(struct name_query *query,
                      const Gabion__Attr *attr,
                      inode_stamp stamp)
 {
-    if (query != NULL && attr != NULL) {
+    if (query != nullptr && attr != nullptr) {
         query->attr = attr_copy(attr);
         query->attr_stamp = stamp;
     }
@@ -166,13 +166,13 @@ static int load(struct name_cache *cache,
                 struct plan plan,
                 struct name_query *query)
 {
-    Gabion__ReadDirReply *reply = NULL;
+    Gabion__ReadDirReply *reply = nullptr;
     inode_stamp stamp = 0;
     int rc = plan.limit > 0 ? read_dir(cache, ino, plan, &reply, &stamp) : 0;
 
-    if (reply != NULL) {
+    if (reply != nullptr) {
         set_attr(query, reply->attr, stamp);
-        gabion__read_dir_reply__free_unpacked(reply, NULL);
+        gabion__read_dir_reply__free_unpacked(reply, nullptr);
     }
     return rc;
 }
@@ -186,12 +186,12 @@ int name_fetch_leased(struct name_cache *cache, uint64_t ino)
     dir = name_dir_find(cache, ino);
     if (name_dir_is_current(cache, dir, UINT64_MAX) && dir->scanned != 0) {
         plan = no_page;
-    } else if (dir != NULL && dir->version != 0 && dir->scanned != 0) {
+    } else if (dir != nullptr && dir->version != 0 && dir->scanned != 0) {
         plan.after = NAME_COOKIE_END;
         plan.limit = 1;
     }
     name_cache_unlock(cache);
-    return load(cache, ino, plan, NULL);
+    return load(cache, ino, plan, nullptr);
 }
 
 /* ------------------------------------------------------------------- names */
@@ -211,7 +211,7 @@ static void end_page(struct name_cache *cache, uint64_t ino, struct plan plan)
         NAME_CACHE_GUARD(cache);
         struct name_dir *dir = name_dir_find(cache, ino);
 
-        if (dir != NULL) {
+        if (dir != nullptr) {
             dir->usage.loading_until_ms = 0;
         }
         (void)pthread_cond_broadcast(&cache->loaded);
@@ -222,10 +222,10 @@ static void end_page(struct name_cache *cache, uint64_t ino, struct plan plan)
 static bool await_page_locked(struct name_cache *cache, uint64_t ino)
 {
     const struct name_dir *dir = name_dir_find(cache, ino);
-    int64_t until_ms = dir != NULL ? dir->usage.loading_until_ms : 0;
+    int64_t until_ms = dir != nullptr ? dir->usage.loading_until_ms : 0;
     bool has_waited = false;
 
-    while (dir != NULL && dir->usage.loading_until_ms == until_ms &&
+    while (dir != nullptr && dir->usage.loading_until_ms == until_ms &&
            clock_mono_ms() < until_ms) {
         (void)clock_cond_wait(&cache->loaded, &cache->lock, until_ms);
         dir = name_dir_find(cache, ino);
@@ -263,12 +263,13 @@ static struct plan plan_rest(const struct name_cache *cache,
     uint64_t n_missing = dir->n_reported - MIN(dir->n_reported, dir->n_listed);
 
     if (usage->n_misses < MAX(n_missing / per_miss, MISSES_NEXT) ||
-        (dir->filter != NULL && !name_dir_fits(cache, dir))) {
+        (dir->filter != nullptr && !name_dir_fits(cache, dir))) {
         return no_page;
     }
     usage->n_misses -= MIN(usage->n_misses, howmany(NAME_PAGE_MAX, per_miss));
     usage->n_hits = 0;
-    return (struct plan){ dir->filter != NULL ? usage->page_end : dir->scanned,
+    return (struct plan){ dir->filter != nullptr ? usage->page_end
+                                                 : dir->scanned,
                           NAME_PAGE_MAX, true };
 }
 
@@ -290,7 +291,7 @@ static struct plan plan_lookup(struct name_cache *cache,
     }
     usage->n_misses++;
     /* The copy has started afresh while a program follows its listing. */
-    if (entry != NULL && dir->version != 0 && usage->position != 0 &&
+    if (entry != nullptr && dir->version != 0 && usage->position != 0 &&
         entry->cookie > usage->position &&
         entry->cookie - usage->position <= COOKIES_NEAR) {
         usage->position = 0;
@@ -316,13 +317,13 @@ static struct plan plan_run(struct name_cache *cache,
 {
     NAME_CACHE_GUARD(cache);
     struct name_dir *dir = name_dir_find(cache, ino);
-    struct name_run *run = dir != NULL && dir->version != 0
+    struct name_run *run = dir != nullptr && dir->version != 0
                                ? name_walk_extend_run(cache, dir, cookie)
-                               : NULL;
+                               : nullptr;
     struct plan plan = { .after = cookie, .plus = true };
 
     *ret_run = run;
-    if (run == NULL || run->length < RUN_MIN || run->is_fetching) {
+    if (run == nullptr || run->length < RUN_MIN || run->is_fetching) {
         return no_page;
     }
     plan.limit = (uint32_t)MIN(run->length * ENTRIES_PER_MISS, NAME_PAGE_MAX);
@@ -339,17 +340,17 @@ static void follow_run(struct name_cache *cache, uint64_t ino, uint64_t cookie)
 {
     struct name_run *run;
     struct plan plan = plan_run(cache, ino, cookie, &run);
-    Gabion__ReadDirReply *page = NULL;
+    Gabion__ReadDirReply *page = nullptr;
     inode_stamp stamp;
     uint64_t last = 0;
 
-    if (run == NULL || plan.limit == 0) {
+    if (run == nullptr || plan.limit == 0) {
         return;
     }
     if (read_dir(cache, ino, plan, &page, &stamp) == 0 && !page->end) {
         last = page->entry[plan.after < cookie ? 0 : page->n_entry - 1]->cookie;
     }
-    gabion__read_dir_reply__free_unpacked(page, NULL);
+    gabion__read_dir_reply__free_unpacked(page, nullptr);
     end_page(cache, ino, plan);
     NAME_CACHE_GUARD(cache);
     if (run->ino == ino && run->is_fetching) { /* else it has been replaced */
@@ -366,7 +367,7 @@ static int learn(struct name_cache *cache,
                  struct name_query *query,
                  Gabion__AttrReply *reply)
 {
-    bool exists = reply != NULL && reply->attr != NULL;
+    bool exists = reply != nullptr && reply->attr != nullptr;
 
     query->target = NAME_REMOVED;
     query->attr_stamp = 0;
@@ -383,7 +384,7 @@ static int learn(struct name_cache *cache,
     if (exists && reply->cookie != 0) {
         follow_run(cache, query->parent, reply->cookie);
     }
-    gabion__attr_reply__free_unpacked(reply, NULL);
+    gabion__attr_reply__free_unpacked(reply, nullptr);
     return exists ? 0 : -ENOENT;
 }
 
@@ -411,7 +412,7 @@ static Gabion__LookupRequest plan_probe(struct name_cache *cache,
     NAME_CACHE_GUARD(cache);
     const struct name_dir *dir = name_dir_find(cache, query->parent);
 
-    if (dir != NULL && !name_dir_has_max_ranges(cache, dir) &&
+    if (dir != nullptr && !name_dir_has_max_ranges(cache, dir) &&
         name_ranges_find_hole(&dir->ranges, query->name, ret_hole)) {
         request.range_limit =
             (uint32_t)MIN(dir->ranges.n * RANGE_GROWTH, NAME_FILTER_RANGE_MAX);
@@ -441,10 +442,10 @@ static int probe(struct name_cache *cache,
     if (rc != 0 && rc != -ENOENT) {
         return file_error_is_transient(rc) ? rc : -ERR_NEEDS_SHARD;
     }
-    exists = rc == 0 && reply->attr != NULL;
+    exists = rc == 0 && reply->attr != nullptr;
     (void)pthread_mutex_lock(&cache->lock);
     dir = name_dir_use(cache, query->parent);
-    is_valid = dir != NULL && dir->cover == NAME_LEASED &&
+    is_valid = dir != nullptr && dir->cover == NAME_LEASED &&
                dir->synced == lease &&
                (!exists || inode_is_untouched(cache->config.inodes,
                                               reply->attr->ino, query->stamp));
@@ -454,7 +455,7 @@ static int probe(struct name_cache *cache,
     }
     name_cache_unlock(cache);
     if (!is_valid) {
-        gabion__attr_reply__free_unpacked(reply, NULL);
+        gabion__attr_reply__free_unpacked(reply, nullptr);
         return -ERR_NEEDS_SHARD;
     }
     (void)learn(cache, query, reply);
@@ -475,14 +476,14 @@ int name_fetch(struct name_cache *cache, struct name_query *query)
     (void)pthread_mutex_lock(&cache->lock);
     has_waited = await_page_locked(cache, query->parent);
     dir = name_dir_use(cache, query->parent);
-    if (dir != NULL && (dir->cover != NAME_LEASED ||
-                        name_dir_is_current(cache, dir, UINT64_MAX))) {
+    if (dir != nullptr && (dir->cover != NAME_LEASED ||
+                           name_dir_is_current(cache, dir, UINT64_MAX))) {
         plan = has_waited ? no_page : plan_lookup(cache, dir, query->name);
         begin_page_locked(dir, plan);
         lease = dir->cover == NAME_LEASED ? dir->synced : 0;
     }
     name_cache_unlock(cache);
-    rc = load(cache, query->parent, plan, NULL);
+    rc = load(cache, query->parent, plan, nullptr);
     end_page(cache, query->parent, plan);
     if (rc == 0) {
         rc = name_cache_find(cache, query);
@@ -549,7 +550,7 @@ static void store_batch(struct name_cache *cache,
                        struct name_entry, link);
 
         next += attr->ino == batch->inos[i];
-        if (entry != NULL && entry->target.ino == attr->ino) {
+        if (entry != nullptr && entry->target.ino == attr->ino) {
             name_entry_set_attr(cache, entry, attr, batch->stamp);
         }
     }
@@ -569,7 +570,7 @@ static int fetch_batch(struct name_cache *cache, struct name_query *query)
     batch.n = 0;
     (void)pthread_mutex_lock(&cache->lock);
     entry = name_entry_find(cache, query->parent, query->name);
-    if (entry != NULL && entry->target.ino == query->target.ino) {
+    if (entry != nullptr && entry->target.ino == query->target.ino) {
         choose_batch(cache, entry, &batch);
     }
     name_cache_unlock(cache);
@@ -578,7 +579,7 @@ static int fetch_batch(struct name_cache *cache, struct name_query *query)
     if (rc == 0) {
         store_batch(cache, &batch, reply);
         set_attr(query, reply->attr, batch.stamp);
-        gabion__attr_reply__free_unpacked(reply, NULL);
+        gabion__attr_reply__free_unpacked(reply, nullptr);
     }
     return rc;
 }
@@ -595,16 +596,16 @@ int name_fetch_attr(struct name_cache *cache, struct name_query *query)
     (void)pthread_mutex_lock(&cache->lock);
     dir = name_dir_use(cache, query->target.ino);
     is_current = name_dir_is_current(cache, dir, UINT64_MAX);
-    if (dir != NULL && !is_current && dir->version != 0) {
+    if (dir != nullptr && !is_current && dir->version != 0) {
         plan = dir->usage.is_used ? plan_update(dir) : no_page;
-    } else if (dir != NULL && !is_current && query->name != NULL) {
+    } else if (dir != nullptr && !is_current && query->name != nullptr) {
         dir->name_hash = inode_name_hash(query->parent, query->name);
         plan = plan_first(cache, dir);
-    } else if (dir != NULL && !is_current && cache->dirs.n_entries == 1) {
+    } else if (dir != nullptr && !is_current && cache->dirs.n_entries == 1) {
         plan = plan_first(cache, dir); /* the mounted directory */
     }
     name_cache_unlock(cache);
-    return is_current && query->name != NULL
+    return is_current && query->name != nullptr
                ? fetch_batch(cache, query)
                : load(cache, query->target.ino, plan, query);
 }
@@ -617,7 +618,7 @@ static bool copy_entry(Gabion__ReadDirReply *page,
 {
     Gabion__DirEntry *copy = malloc(sizeof *copy);
 
-    if (copy == NULL) {
+    if (copy == nullptr) {
         return false;
     }
     gabion__dir_entry__init(copy);
@@ -627,7 +628,7 @@ static bool copy_entry(Gabion__ReadDirReply *page,
     copy->cookie = entry->cookie != 0 ? entry->cookie : entry->predicted;
     copy->name = (ProtobufCBinaryData){ strlen(entry->name),
                                         (uint8_t *)strdup(entry->name) };
-    return copy->name.data != NULL;
+    return copy->name.data != nullptr;
 }
 
 /* NULL if no entry after the cookie is known, or when out of memory. */
@@ -637,22 +638,22 @@ static Gabion__ReadDirReply *copy_page(struct name_dir *dir, struct plan plan)
     Gabion__ReadDirReply *page = malloc(sizeof *page);
     bool is_copied;
 
-    if (page == NULL) {
-        return NULL;
+    if (page == nullptr) {
+        return nullptr;
     }
     gabion__read_dir_reply__init(page);
     page->entry = malloc(plan.limit * sizeof(Gabion__DirEntry *));
-    is_copied = page->entry != NULL;
-    while (is_copied && entry != NULL && entry->cookie <= dir->scanned &&
+    is_copied = page->entry != nullptr;
+    while (is_copied && entry != nullptr && entry->cookie <= dir->scanned &&
            page->n_entry < plan.limit) {
         is_copied = copy_entry(page, entry);
         entry = TAILQ_NEXT(entry, by_cookie);
     }
-    page->end = entry == NULL && dir->scanned == NAME_COOKIE_END;
+    page->end = entry == nullptr && dir->scanned == NAME_COOKIE_END;
     page->next_cookie = dir->next_cookie;
     if (!is_copied || (page->n_entry == 0 && !page->end)) {
-        gabion__read_dir_reply__free_unpacked(page, NULL);
-        return NULL;
+        gabion__read_dir_reply__free_unpacked(page, nullptr);
+        return nullptr;
     }
     return page;
 }
@@ -682,18 +683,18 @@ static Gabion__ReadDirReply *predict_page(struct name_dir *dir)
     const struct plan all = { .limit =
                                   (uint32_t)(dir->n_listed + dir->n_unlisted) };
     Gabion__ReadDirReply *page = copy_page(dir, all);
-    bool is_copied = page != NULL;
+    bool is_copied = page != nullptr;
 
     for (const struct name_entry *entry = TAILQ_FIRST(&dir->pinned);
-         is_copied && entry != NULL; entry = TAILQ_NEXT(entry, by_age)) {
+         is_copied && entry != nullptr; entry = TAILQ_NEXT(entry, by_age)) {
         if (entry->cookie == 0 && entry->predicted != 0) {
             assert(page->n_entry < all.limit);
             is_copied = copy_entry(page, entry);
         }
     }
     if (!is_copied || page->n_entry < all.limit) {
-        gabion__read_dir_reply__free_unpacked(page, NULL);
-        return NULL;
+        gabion__read_dir_reply__free_unpacked(page, nullptr);
+        return nullptr;
     }
     SORT(page->entry, page->n_entry, by_cookie);
     page->next_cookie = dir->next_predicted;
@@ -713,7 +714,7 @@ static Gabion__ReadDirReply *find_page(struct name_cache *cache,
     *ret_update = no_page;
     NAME_CACHE_GUARD(cache);
     dir = name_dir_use(cache, ino);
-    if (dir != NULL && dir->filter == NULL && plan.after < dir->scanned) {
+    if (dir != nullptr && dir->filter == nullptr && plan.after < dir->scanned) {
         if (dir->n_unlisted == 0 && name_dir_is_current(cache, dir, began)) {
             return copy_page(dir, plan);
         }
@@ -725,7 +726,7 @@ static Gabion__ReadDirReply *find_page(struct name_cache *cache,
             return predict_page(dir);
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 int name_fetch_page(struct name_cache *cache,
@@ -740,14 +741,14 @@ int name_fetch_page(struct name_cache *cache,
     struct plan update;
     Gabion__ReadDirReply *page = find_page(cache, ino, plan, began, &update);
     struct name_dir *dir;
-    int rc = page == NULL ? load(cache, ino, update, NULL) : 0;
+    int rc = page == nullptr ? load(cache, ino, update, nullptr) : 0;
 
     *ret_stamp = began;
-    if (rc == 0 && page == NULL && update.limit > 0) {
+    if (rc == 0 && page == nullptr && update.limit > 0) {
         *ret_stamp = inode_table_now(cache->config.inodes);
         page = find_page(cache, ino, plan, began, &update);
     }
-    if (rc == 0 && page == NULL) {
+    if (rc == 0 && page == nullptr) {
         rc = read_dir(cache, ino, plan, &page, ret_stamp);
     }
     if (rc != 0) {
@@ -755,7 +756,7 @@ int name_fetch_page(struct name_cache *cache,
     }
     (void)pthread_mutex_lock(&cache->lock);
     dir = name_dir_find(cache, ino);
-    if (dir != NULL) {
+    if (dir != nullptr) {
         dir->usage.is_used = true;
         dir->usage.was_listed = true;
         dir->usage.walked_until_ms = clock_mono_ms() + NAME_WALK_MS;

@@ -202,7 +202,7 @@ struct name_entry *name_entry_find(const struct name_cache *cache,
 
 static inline bool name_entry_is_live(const struct name_entry *entry)
 {
-    return entry != NULL && entry->epoch == entry->dir->epoch;
+    return entry != nullptr && entry->epoch == entry->dir->epoch;
 }
 
 /* Set the target, cookie, stamp and epoch of a name to those of `state`, and

@@ -11,9 +11,9 @@ void name_predict_cookie(struct name_cache *cache,
     NAME_CACHE_GUARD(cache);
     struct name_dir *dir = name_dir_find(cache, parent);
     struct name_entry *entry =
-        name != NULL ? name_entry_find(cache, parent, name) : NULL;
+        name != nullptr ? name_entry_find(cache, parent, name) : nullptr;
 
-    if (dir == NULL || dir->next_predicted == 0) {
+    if (dir == nullptr || dir->next_predicted == 0) {
         return;
     }
     if (name_entry_is_live(entry) && entry->stamp > dir->predicted_from) {

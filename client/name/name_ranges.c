@@ -46,7 +46,7 @@ static struct name_range *find(const struct name_ranges *ranges,
     *ret_index = low;
     return low < ranges->n && strcmp(ranges->items[low]->first, name) <= 0
                ? ranges->items[low]
-               : NULL;
+               : nullptr;
 }
 
 static void drop(struct name_ranges *ranges, size_t index)
@@ -78,7 +78,7 @@ void name_ranges_clear(struct name_ranges *ranges)
 /* `range` may be NULL. */
 static bool lacks(const struct name_range *range, const char *name)
 {
-    return range != NULL &&
+    return range != nullptr &&
            !name_filter_may_have(range->filter, range->filter_size,
                                  name_filter_hash(name, strlen(name)));
 }
@@ -121,7 +121,7 @@ bool name_ranges_find_hole(const struct name_ranges *ranges,
 {
     size_t index;
 
-    if (find(ranges, name, &index) != NULL) {
+    if (find(ranges, name, &index) != nullptr) {
         return false;
     }
     set_bound(ret_hole->first,
@@ -141,10 +141,10 @@ static void insert(struct name_ranges *ranges,
     size_t size =
         sizeof(struct name_range) + filter.len + first_size + end_size;
     struct name_range *range =
-        ARRAY_GROW(&ranges->items, ranges->n) == 0 ? malloc(size) : NULL;
+        ARRAY_GROW(&ranges->items, ranges->n) == 0 ? malloc(size) : nullptr;
     size_t index;
 
-    if (range == NULL) {
+    if (range == nullptr) {
         return;
     }
     *range = (struct name_range){ .size = size + RANGE_OVERHEAD,

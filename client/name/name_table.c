@@ -48,10 +48,10 @@ struct name_dir *name_dir_use(struct name_cache *cache, uint64_t ino)
 {
     struct name_dir *dir = name_dir_find(cache, ino);
 
-    if (dir == NULL) {
+    if (dir == nullptr) {
         dir = malloc(sizeof *dir);
-        if (dir == NULL) {
-            return NULL;
+        if (dir == nullptr) {
+            return nullptr;
         }
         *dir = (struct name_dir){ .ino = ino, .epoch = 1, .size = sizeof *dir };
         TAILQ_INIT(&dir->listed);
@@ -80,7 +80,7 @@ void name_dir_drop_filter(struct name_cache *cache, struct name_dir *dir)
 {
     cache->size -= dir->filter_size;
     free(dir->filter);
-    dir->filter = NULL;
+    dir->filter = nullptr;
     dir->filter_size = 0;
 }
 
@@ -133,7 +133,7 @@ void name_dir_restart(struct name_cache *cache, struct name_dir *dir)
     dir->epoch++;
     dir->synced = dir->version = dir->scanned = dir->usage.page_end = 0;
     dir->n_listed = dir->n_unlisted = dir->n_indexed = 0;
-    dir->finger = NULL;
+    dir->finger = nullptr;
     TAILQ_INIT(&dir->listed);
     name_dir_drop_filter(cache, dir);
     drop_ranges(cache, dir);
@@ -142,7 +142,7 @@ void name_dir_restart(struct name_cache *cache, struct name_dir *dir)
 bool name_dir_lacks(const struct name_dir *dir, const char *name)
 {
     bool may_be_evicted =
-        dir->filter != NULL &&
+        dir->filter != nullptr &&
         name_filter_may_have(dir->filter, dir->filter_size,
                              name_filter_hash(name, strlen(name)));
 
@@ -199,19 +199,19 @@ struct name_entry *name_dir_seek(struct name_dir *dir, uint64_t after)
     struct name_entry *entry = TAILQ_FIRST(&dir->listed);
     size_t rank;
 
-    if (entry == NULL || entry->cookie > after) {
+    if (entry == nullptr || entry->cookie > after) {
         return entry;
     }
     if (TAILQ_LAST(&dir->listed, name_list)->cookie <= after) {
-        return NULL;
+        return nullptr;
     }
     rank = index_rank(dir, after);
     entry = rank > 0 ? dir->index[rank - 1] : entry;
-    if (dir->finger != NULL && dir->finger->cookie > entry->cookie &&
+    if (dir->finger != nullptr && dir->finger->cookie > entry->cookie &&
         dir->finger->cookie <= after) {
         entry = dir->finger;
     }
-    while (entry != NULL && entry->cookie <= after) {
+    while (entry != nullptr && entry->cookie <= after) {
         entry = TAILQ_NEXT(entry, by_cookie);
     }
     return entry;
@@ -221,7 +221,7 @@ struct name_entry *name_dir_seek(struct name_dir *dir, uint64_t after)
 
 static size_t attr_size(const struct name_attr *attr)
 {
-    return attr != NULL ? sizeof *attr + attr->size : 0;
+    return attr != nullptr ? sizeof *attr + attr->size : 0;
 }
 
 /* NULL when out of memory. */
@@ -231,7 +231,7 @@ static struct name_attr *copy_attr(const Gabion__Attr *attr,
 {
     struct name_attr *copy = malloc(sizeof *copy + bytes.len);
 
-    if (copy != NULL) {
+    if (copy != nullptr) {
         *copy = (struct name_attr){ stamp, attr_copy(attr), bytes.len };
         if (bytes.len > 0) {
             memcpy(copy->bytes, bytes.data, bytes.len);
@@ -257,7 +257,7 @@ void name_entry_set_attr(struct name_cache *cache,
                          inode_stamp stamp)
 {
     assert(attr->ino == entry->target.ino);
-    if (entry->attr == NULL || entry->attr->stamp < stamp) {
+    if (entry->attr == nullptr || entry->attr->stamp < stamp) {
         replace_attr(cache, entry,
                      copy_attr(attr, (ProtobufCBinaryData){ 0 }, stamp));
         entry->is_unused = true;
@@ -267,7 +267,7 @@ void name_entry_set_attr(struct name_cache *cache,
 bool name_attr_is_valid(const struct name_cache *cache,
                         const struct name_attr *attr)
 {
-    return attr != NULL && attr->attr.is_shared &&
+    return attr != nullptr && attr->attr.is_shared &&
            inode_is_unchanged(cache->config.inodes, attr->attr.ino, attr->stamp,
                               attr->stamp);
 }
@@ -277,20 +277,20 @@ void name_cache_put_blob(struct name_cache *cache,
                          const Gabion__InodeInfo *info,
                          inode_stamp stamp)
 {
-    struct name_attr *blob = NULL;
+    struct name_attr *blob = nullptr;
     NAME_CACHE_GUARD(cache);
     struct name_dir *dir = name_dir_use(cache, info->attr->ino);
 
-    if (dir != NULL && kind == NAME_BLOB_ANNOTATION) {
+    if (dir != nullptr && kind == NAME_BLOB_ANNOTATION) {
         blob = copy_attr(info->attr, info->annotation, stamp);
         dir->annotated = inode_table_now(cache->config.inodes);
-    } else if (dir != NULL && dir->blobs[NAME_BLOB_ANNOTATION] != NULL &&
+    } else if (dir != nullptr && dir->blobs[NAME_BLOB_ANNOTATION] != nullptr &&
                dir->annotated < stamp) {
         const struct name_attr *lease = dir->blobs[NAME_BLOB_ANNOTATION];
 
         blob = copy_attr(&lease->attr, info->annotation, lease->stamp);
     }
-    if (blob != NULL) {
+    if (blob != nullptr) {
         resize(cache, dir, attr_size(dir->blobs[kind]), attr_size(blob));
         free(dir->blobs[kind]);
         dir->blobs[kind] = blob;
@@ -308,7 +308,7 @@ int name_cache_use_blob(struct name_cache *cache,
     NAME_CACHE_GUARD(cache);
     const struct name_dir *dir = name_dir_find(cache, ino);
 
-    if (dir != NULL && name_attr_is_valid(cache, dir->blobs[kind])) {
+    if (dir != nullptr && name_attr_is_valid(cache, dir->blobs[kind])) {
         struct name_attr *blob = dir->blobs[kind];
         const Gabion__InodeInfo info = {
             .attr = &blob->attr, .annotation = { blob->size, blob->bytes }
@@ -334,7 +334,7 @@ struct name_entry *name_entry_find(const struct name_cache *cache,
             return entry;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static size_t entry_size(const struct name_entry *entry)
@@ -378,7 +378,7 @@ static void unlist(struct name_entry *entry)
     struct name_dir *dir = entry->dir;
 
     if (name_entry_is_live(entry) && entry->cookie != 0) {
-        dir->finger = dir->finger == entry ? NULL : dir->finger;
+        dir->finger = dir->finger == entry ? nullptr : dir->finger;
         if (entry->is_indexed) {
             index_remove(dir, entry);
         }
@@ -394,11 +394,12 @@ static void unlist(struct name_entry *entry)
 static void list(struct name_entry *entry, uint64_t cookie)
 {
     struct name_dir *dir = entry->dir;
-    struct name_entry *next = cookie != 0 ? name_dir_seek(dir, cookie) : NULL;
+    struct name_entry *next =
+        cookie != 0 ? name_dir_seek(dir, cookie) : nullptr;
 
     entry->epoch = dir->epoch;
     entry->cookie = cookie;
-    if (next != NULL) {
+    if (next != nullptr) {
         TAILQ_INSERT_BEFORE(next, entry, by_cookie);
     } else if (cookie != 0) {
         TAILQ_INSERT_TAIL(&dir->listed, entry, by_cookie);
@@ -413,7 +414,7 @@ static void list(struct name_entry *entry, uint64_t cookie)
 
 static void free_entry(struct name_cache *cache, struct name_entry *entry)
 {
-    if (entry != NULL) {
+    if (entry != nullptr) {
         unlist(entry);
         detach(cache, entry);
         hash_table_remove(&cache->entries, &entry->link);
@@ -429,7 +430,7 @@ static struct name_entry *add_entry(struct name_cache *cache,
     size_t size = strlen(name) + 1;
     struct name_entry *entry = calloc(1, sizeof *entry + size);
 
-    if (entry != NULL) {
+    if (entry != nullptr) {
         entry->dir = dir;
         memcpy(entry->name, name, size);
         hash_table_insert(&cache->entries, &entry->link,
@@ -450,19 +451,19 @@ struct name_entry *name_entry_set(struct name_cache *cache,
 
     if (!exists && name_dir_lacks(dir, name)) {
         free_entry(cache, entry);
-        return NULL;
+        return nullptr;
     }
-    entry = entry != NULL ? entry : add_entry(cache, dir, name);
-    if (entry == NULL) {
+    entry = entry != nullptr ? entry : add_entry(cache, dir, name);
+    if (entry == nullptr) {
         dir->scanned = 0;
         drop_ranges(cache, dir);
-        return NULL;
+        return nullptr;
     }
     assert(state->epoch == dir->epoch || !name_entry_is_live(entry)); /* N2 */
     stays = exists && name_entry_is_live(entry) && entry->target.ino != 0 &&
             (state->cookie == 0 || state->cookie == entry->cookie);
     if (entry->target.ino != state->target.ino) {
-        replace_attr(cache, entry, NULL);
+        replace_attr(cache, entry, nullptr);
     }
     if (!stays) {
         unlist(entry);
@@ -483,7 +484,7 @@ static void add_to_filter(struct name_cache *cache,
                           struct name_dir *dir,
                           const char *name)
 {
-    if (dir->filter == NULL) {
+    if (dir->filter == nullptr) {
         uint64_t n =
             MAX(dir->n_reported, 4 * (dir->n_listed + dir->n_unlisted));
         size_t size = MIN(n * NAME_FILTER_BYTES_PER_NAME,
@@ -491,7 +492,7 @@ static void add_to_filter(struct name_cache *cache,
 
         assert(size > 0);
         dir->filter = calloc(size, 1);
-        if (dir->filter == NULL) {
+        if (dir->filter == nullptr) {
             dir->scanned = 0;
             return;
         }
@@ -523,7 +524,7 @@ static void shrink_dir(struct name_cache *cache,
 {
     struct name_entry *next = TAILQ_FIRST(&dir->unpinned);
 
-    while (next != NULL && dir->size > size) {
+    while (next != nullptr && dir->size > size) {
         struct name_entry *entry = next;
 
         assert(!entry->is_pinned); /* N4 */
@@ -559,10 +560,10 @@ void name_cache_unlock(struct name_cache *cache)
     struct name_dir *last = TAILQ_LAST(&cache->by_use, name_dirs);
     struct name_dir *next = TAILQ_FIRST(&cache->by_use);
 
-    if (last != NULL) {
+    if (last != nullptr) {
         shrink_dir(cache, last, dir_size_max(cache));
     }
-    while (cache->size > cache->config.size_max && next != NULL &&
+    while (cache->size > cache->config.size_max && next != nullptr &&
            next != last) {
         struct name_dir *oldest = next;
 
@@ -577,13 +578,13 @@ int name_cache_new(const struct name_cache_config *config,
 {
     struct name_cache *cache = calloc(1, sizeof *cache);
 
-    if (cache == NULL) {
+    if (cache == nullptr) {
         return -ENOMEM;
     }
     cache->config = *config;
     cache->config.size_max = MAX(config->size_max, CACHE_SIZE_MIN);
     TAILQ_INIT(&cache->by_use);
-    (void)pthread_mutex_init(&cache->lock, NULL);
+    (void)pthread_mutex_init(&cache->lock, nullptr);
     clock_cond_init(&cache->loaded);
     *ret_cache = cache;
     return 0;
@@ -591,7 +592,7 @@ int name_cache_new(const struct name_cache_config *config,
 
 void name_cache_free(struct name_cache *cache)
 {
-    if (cache == NULL) {
+    if (cache == nullptr) {
         return;
     }
     HASH_TABLE_FOR_EACH (link, &cache->entries) {

@@ -105,10 +105,10 @@ struct name_entry *name_walk_next(const struct name_entry *entry)
 
     if (is_listed && dir->usage.n_back >= BACK_MIN) {
         next = TAILQ_PREV(entry, name_list, by_cookie);
-        return next != NULL ? next : TAILQ_LAST(&dir->listed, name_list);
+        return next != nullptr ? next : TAILQ_LAST(&dir->listed, name_list);
     }
-    if (next != NULL || is_listed) {
-        return next != NULL ? next : TAILQ_FIRST(&dir->listed);
+    if (next != nullptr || is_listed) {
+        return next != nullptr ? next : TAILQ_FIRST(&dir->listed);
     }
     return TAILQ_FIRST(entry->is_pinned ? &dir->pinned : &dir->unpinned);
 }
@@ -127,11 +127,11 @@ static bool is_wanted(const struct search *search,
         return !S_ISDIR(entry->target.type);
     }
     if (search->kind != NAME_NEAR_DIRECTORIES) {
-        return S_ISREG(entry->target.type) && entry->attr != NULL &&
+        return S_ISREG(entry->target.type) && entry->attr != nullptr &&
                entry->attr->attr.size > 0;
     }
-    dir = search->is_for_listing ? name_dir_find(search->cache, ino) : NULL;
-    return S_ISDIR(entry->target.type) && (dir == NULL || dir->scanned == 0);
+    dir = search->is_for_listing ? name_dir_find(search->cache, ino) : nullptr;
+    return S_ISDIR(entry->target.type) && (dir == nullptr || dir->scanned == 0);
 }
 
 /* Returns whether the search continues. */
@@ -146,10 +146,11 @@ static bool visit(struct search *search, const struct name_entry *entry)
 static const struct name_entry *first_below(const struct search *search,
                                             struct name_target target)
 {
-    const struct name_dir *dir =
-        S_ISDIR(target.type) ? name_dir_find(search->cache, target.ino) : NULL;
+    const struct name_dir *dir = S_ISDIR(target.type)
+                                     ? name_dir_find(search->cache, target.ino)
+                                     : nullptr;
 
-    return dir != NULL ? TAILQ_FIRST(&dir->listed) : NULL;
+    return dir != nullptr ? TAILQ_FIRST(&dir->listed) : nullptr;
 }
 
 /* Whether to visit the directory with visit_sorted(). */
@@ -169,13 +170,13 @@ static size_t select_sorted(const struct name_dir *dir,
                             size_t max,
                             entry_ref *entries)
 {
-    entry_ref last = NULL;
+    entry_ref last = nullptr;
     entry_ref entry;
     size_t n = 0;
 
     TAILQ_FOREACH (entry, &dir->listed, by_cookie) {
-        if ((start == NULL || order(&entry, &start) > 0) &&
-            (last == NULL || order(&entry, &last) < 0)) {
+        if ((start == nullptr || order(&entry, &start) > 0) &&
+            (last == nullptr || order(&entry, &last) < 0)) {
             entries[n++] = entry;
         }
         if (n == 2 * max) {
@@ -199,21 +200,22 @@ static bool visit_sorted(struct search *search,
     const struct name_cache *cache = search->cache;
     size_t max = MIN(dir->n_listed + 1, search->max);
     entry_ref *entries =
-        is_sorted(search, dir) ? malloc(2 * max * sizeof(entry_ref)) : NULL;
-    size_t n = entries != NULL ? select_sorted(dir, start, orders[cache->order],
-                                               max, entries)
-                               : 0;
-    bool goes_on = entries != NULL;
+        is_sorted(search, dir) ? malloc(2 * max * sizeof(entry_ref)) : nullptr;
+    size_t n =
+        entries != nullptr
+            ? select_sorted(dir, start, orders[cache->order], max, entries)
+            : 0;
+    bool goes_on = entries != nullptr;
 
     for (size_t i = 0; goes_on && i < n; i++) {
         const struct name_dir *below =
             S_ISDIR(entries[i]->target.type) && depth < DEPTH_MAX
                 ? name_dir_find(cache, entries[i]->target.ino)
-                : NULL;
+                : nullptr;
 
-        goes_on =
-            visit(search, entries[i]) &&
-            (below == NULL || visit_sorted(search, below, NULL, depth + 1));
+        goes_on = visit(search, entries[i]) &&
+                  (below == nullptr ||
+                   visit_sorted(search, below, nullptr, depth + 1));
     }
     free(entries);
     return goes_on && n < max;
@@ -227,7 +229,7 @@ static void descend(struct search *search, struct name_target top)
     for (size_t depth = 1; depth > 0;) {
         const struct name_entry *entry = next[depth - 1];
 
-        if (entry == NULL) {
+        if (entry == nullptr) {
             depth--;
             continue;
         }
@@ -248,7 +250,7 @@ static const struct name_entry *find_start(const struct name_cache *cache,
     uint64_t hash = inode_info_of(cache->config.inodes, ino).name_hash;
     const struct name_dir *dir = name_dir_find(cache, ino);
 
-    hash = hash == 0 && dir != NULL ? dir->name_hash : hash;
+    hash = hash == 0 && dir != nullptr ? dir->name_hash : hash;
     return HASH_ENTRY(hash_table_find(&cache->entries, hash), struct name_entry,
                       link);
 }
@@ -273,7 +275,7 @@ static void note_step(struct name_cache *cache, entry_ref from, entry_ref to)
 {
     size_t *n_ordered = cache->n_ordered;
 
-    if (from == NULL || from->dir != to->dir) {
+    if (from == nullptr || from->dir != to->dir) {
         return;
     }
     cache->order = NAME_BY_COOKIE;
@@ -296,7 +298,7 @@ static unsigned count_walked(struct name_cache *cache, uint64_t ino)
     int64_t now_ms = clock_mono_ms();
     unsigned n = 1;
 
-    for (unsigned i = 1; i <= DEPTH_MAX && entry != NULL; i++) {
+    for (unsigned i = 1; i <= DEPTH_MAX && entry != nullptr; i++) {
         struct name_usage *usage = &entry->dir->usage;
         bool is_step =
             usage->last_read != 0 && usage->last_read != entry->target.ino;
@@ -347,7 +349,7 @@ static void search_around(struct search *search, uint64_t ino)
         const struct name_entry *entry = start;
         size_t n_left;
 
-        if (start == NULL ||
+        if (start == nullptr ||
             (is_for_leases && !is_in_use(search->cache, start->dir, ino))) {
             return;
         }

@@ -96,11 +96,11 @@ int rename_guard_new(struct inode_table *inodes,
 {
     struct rename_guard *guard = calloc(1, sizeof *guard);
 
-    if (guard == NULL) {
+    if (guard == nullptr) {
         return -ENOMEM;
     }
     guard->inodes = inodes;
-    (void)pthread_mutex_init(&guard->lock, NULL);
+    (void)pthread_mutex_init(&guard->lock, nullptr);
     TAILQ_INIT(&guard->recent);
     *ret_guard = guard;
     return 0;
@@ -108,7 +108,7 @@ int rename_guard_new(struct inode_table *inodes,
 
 void rename_guard_free(struct rename_guard *guard)
 {
-    if (guard != NULL) {
+    if (guard != nullptr) {
         hash_table_close(&guard->threads);
         (void)pthread_mutex_destroy(&guard->lock);
         free(guard);
@@ -143,7 +143,7 @@ static struct thread *use_locked(struct rename_guard *guard, uint32_t id)
 {
     struct thread *thread = find_locked(guard, id);
 
-    if (thread != NULL) {
+    if (thread != nullptr) {
         TAILQ_REMOVE(&guard->recent, thread, recent_link);
     } else {
         thread = add_locked(guard, id);
@@ -184,7 +184,7 @@ static void set_last_locked(struct rename_guard *guard,
     last->began_ms = lookup->began_ms;
     thread->last_ms = clock_mono_ms();
     last->sequence = ++guard->sequence;
-    if (lookup->inode != NULL) {
+    if (lookup->inode != nullptr) {
         size_t size = strlen(lookup->name) + 1;
 
         assert(size <= sizeof last->name);
@@ -290,7 +290,7 @@ bool rename_guard_has_just_found(struct rename_guard *guard,
     LOCK_GUARD(&guard->lock);
     const struct thread *found = find_locked(guard, thread);
 
-    return found != NULL && found->last.ino == ino &&
+    return found != nullptr && found->last.ino == ino &&
            clock_mono_ms() - found->last_ms < STEP_MS;
 }
 
@@ -463,7 +463,7 @@ enum rename_guard_verdict rename_guard_check(
     struct history history;
 
     record(guard, lookup, hash, &history);
-    if (lookup->inode == NULL) {
+    if (lookup->inode == nullptr) {
         return RENAME_GUARD_PASS;
     }
     verdict = decide(lookup, &history, hash, &call);

@@ -97,7 +97,7 @@ static void accept_locked(struct allowances *allowances,
         allowances->keys = reply->key;
         allowances->n_keys = reply->n_key;
         allowances->version = reply->version;
-        reply->key = NULL;
+        reply->key = nullptr;
         reply->n_key = 0;
     }
     allowances->until_ms = until_ms;
@@ -106,12 +106,12 @@ static void accept_locked(struct allowances *allowances,
         const Gabion__Allowance *allowance = reply->allowance[i];
         struct account *account = find_locked(allowances, claim->key);
 
-        assert(account != NULL);
+        assert(account != nullptr);
         account->saved = quota_subtract(
             account->saved,
             (struct quota_amount){ claim->saved_bytes, claim->saved_files });
         account->left =
-            allowance->quota != NULL
+            allowance->quota != nullptr
                 ? (struct quota_amount){ allowance->bytes, allowance->files }
                 : (struct quota_amount){ claim->needed_bytes,
                                          claim->needed_files };
@@ -137,14 +137,14 @@ static int request_locked(struct allowances *allowances,
     for (size_t i = 0; i < set->n; i++) {
         struct account *account = find_locked(allowances, set->keys[i]);
 
-        assert(account != NULL);
+        assert(account != nullptr);
         claims[i] = make_claim(account, need);
         pointers[i] = &claims[i];
     }
     request = ALLOWANCE_REQUEST(.claim = pointers, .n_claim = set->n,
                                 .version = allowances->version,
-                                .measures = ticket != NULL,
-                                .ticket = ticket != NULL ? *ticket : 0);
+                                .measures = ticket != nullptr,
+                                .ticket = ticket != nullptr ? *ticket : 0);
     (void)pthread_mutex_unlock(&allowances->lock);
     rc =
         call_allowance(meta_to_inode(allowances->meta, 0), &request, ret_reply);
@@ -256,15 +256,15 @@ static void renew_locked(struct allowances *allowances)
     int rc = 0;
 
     HASH_TABLE_FOR_EACH (link, &allowances->accounts) {
-        Gabion__AllowanceReply *reply = NULL;
+        Gabion__AllowanceReply *reply = nullptr;
 
         set.keys[set.n++] = HASH_ENTRY(link, struct account, link)->key;
         if (set.n == QUOTA_SET_MAX ||
-            hash_table_next(&allowances->accounts, link) == NULL) {
-            rc = rc != 0
-                     ? rc
-                     : request_locked(allowances, &set, nothing, NULL, &reply);
-            gabion__allowance_reply__free_unpacked(reply, NULL);
+            hash_table_next(&allowances->accounts, link) == nullptr) {
+            rc = rc != 0 ? rc
+                         : request_locked(allowances, &set, nothing, nullptr,
+                                          &reply);
+            gabion__allowance_reply__free_unpacked(reply, nullptr);
             set.n = 0;
         }
     }
@@ -320,11 +320,11 @@ static int open_locked(struct allowances *allowances,
     for (size_t i = 0; i < set->n; i++) {
         struct account *account = find_locked(allowances, set->keys[i]);
 
-        if (account != NULL) {
+        if (account != nullptr) {
             continue;
         }
         account = calloc(1, sizeof *account);
-        if (account == NULL) {
+        if (account == nullptr) {
             return -ENOMEM;
         }
         account->key = set->keys[i];
@@ -358,7 +358,7 @@ int allowances_add_nameless(struct allowances *allowances,
         struct account *account = find_locked(allowances, set->keys[i]);
         struct nameless *sum;
 
-        assert(account != NULL);
+        assert(account != nullptr);
         sum = &account->surveyed;
         sum->all = quota_add(sum->all, amount);
         sum->unlinked =
@@ -374,13 +374,13 @@ int allowances_inquire(struct allowances *allowances,
 {
     int rc = enter(allowances);
 
-    *ret_reply = NULL;
+    *ret_reply = nullptr;
     if (rc != 0) {
         return rc;
     }
     rc = open_locked(allowances, set);
     if (rc == 0) {
-        rc = request_locked(allowances, set, nothing, NULL, ret_reply);
+        rc = request_locked(allowances, set, nothing, nullptr, ret_reply);
     }
     leave(allowances);
     return rc;
@@ -389,19 +389,19 @@ int allowances_inquire(struct allowances *allowances,
 int allowances_refresh(struct allowances *allowances)
 {
     static const struct quota_set none = { .n = 0 };
-    Gabion__AllowanceReply *reply = NULL;
+    Gabion__AllowanceReply *reply = nullptr;
     int rc = clock_boot_ms() < allowances->until_ms
                  ? 0
                  : allowances_inquire(allowances, &none, &reply);
 
-    gabion__allowance_reply__free_unpacked(reply, NULL);
+    gabion__allowance_reply__free_unpacked(reply, nullptr);
     return rc;
 }
 
 bool allowances_has_quota(struct allowances *allowances, uint64_t key)
 {
     LOCK_GUARD(&allowances->lock);
-    return SEARCH(allowances->keys, allowances->n_keys, by_u64, key) != NULL;
+    return SEARCH(allowances->keys, allowances->n_keys, by_u64, key) != nullptr;
 }
 
 /* Take the amount from all accounts, or from none. An empty set never has it.
@@ -416,7 +416,7 @@ static bool take_locked(struct allowances *allowances,
 
     for (size_t i = 0; i < n; i++) {
         accounts[i] = find_locked(allowances, set->keys[i]);
-        if (accounts[i] == NULL || now_ms >= accounts[i]->until_ms ||
+        if (accounts[i] == nullptr || now_ms >= accounts[i]->until_ms ||
             !quota_fits(amount, accounts[i]->left)) {
             return false;
         }
@@ -446,7 +446,7 @@ static bool has_nameless_locked(const struct allowances *allowances,
     for (size_t i = 0; i < set->n && !has; i++) {
         const struct account *account = find_locked(allowances, set->keys[i]);
 
-        has = account != NULL && !quota_is_zero(account->nameless.all);
+        has = account != nullptr && !quota_is_zero(account->nameless.all);
     }
     return has;
 }
@@ -455,7 +455,7 @@ static bool has_nameless_locked(const struct allowances *allowances,
 static int attempt_locked(struct allowances *allowances, struct wait *wait)
 {
     bool is_flushed = wait->flush != 0 && allowances->n_ended >= wait->flush;
-    Gabion__AllowanceReply *reply = NULL;
+    Gabion__AllowanceReply *reply = nullptr;
     int64_t now_ms = clock_boot_ms();
     int rc = open_locked(allowances, wait->set);
 
@@ -463,7 +463,7 @@ static int attempt_locked(struct allowances *allowances, struct wait *wait)
         return rc;
     }
     rc = request_locked(allowances, wait->set, wait->amount,
-                        is_flushed ? &wait->ticket : NULL, &reply);
+                        is_flushed ? &wait->ticket : nullptr, &reply);
     if (rc == 0 && !take_locked(allowances, wait->set, wait->amount, now_ms) &&
         (wait->set->n > 0 || !reply->is_measured)) {
         wait->ticket = reply->ticket;
@@ -482,7 +482,7 @@ static int attempt_locked(struct allowances *allowances, struct wait *wait)
         allowances->wants_flush = true;
         worker_wake(&allowances->worker);
     }
-    gabion__allowance_reply__free_unpacked(reply, NULL);
+    gabion__allowance_reply__free_unpacked(reply, nullptr);
     return rc;
 }
 
@@ -524,7 +524,7 @@ int allowances_keep(struct allowances *allowances,
                     const struct quota_set *set,
                     struct quota_amount amount)
 {
-    Gabion__AllowanceReply *reply = NULL;
+    Gabion__AllowanceReply *reply = nullptr;
     bool is_claimed;
     int rc = enter(allowances);
 
@@ -538,12 +538,12 @@ int allowances_keep(struct allowances *allowances,
         for (size_t i = 0; i < set->n; i++) {
             struct account *account = find_locked(allowances, set->keys[i]);
 
-            assert(account != NULL);
+            assert(account != nullptr);
             account->taken = quota_add(account->taken, amount);
             account->is_used = true;
         }
-        rc = request_locked(allowances, set, nothing, NULL, &reply);
-        gabion__allowance_reply__free_unpacked(reply, NULL);
+        rc = request_locked(allowances, set, nothing, nullptr, &reply);
+        gabion__allowance_reply__free_unpacked(reply, nullptr);
     }
     leave(allowances);
     if (is_claimed && rc != 0) {
@@ -560,7 +560,7 @@ void allowances_spend(struct allowances *allowances,
     for (size_t i = 0; i < set->n; i++) {
         struct account *account = find_locked(allowances, set->keys[i]);
 
-        assert(account != NULL);
+        assert(account != nullptr);
         transfer(&account->taken, &account->spent, amount);
     }
 }
@@ -584,8 +584,8 @@ void allowances_init(struct allowances *allowances,
                                        .leases = leases,
                                        .survey = survey,
                                        .context = context };
-    (void)pthread_mutex_init(&allowances->request_lock, NULL);
-    (void)pthread_mutex_init(&allowances->lock, NULL);
+    (void)pthread_mutex_init(&allowances->request_lock, nullptr);
+    (void)pthread_mutex_init(&allowances->lock, nullptr);
 }
 
 void allowances_stop(struct allowances *allowances)

@@ -12,7 +12,7 @@ void quotas_note_inherited(struct quotas *quotas)
 
 void quotas_check_inherited(struct quotas *quotas)
 {
-    if (quotas != NULL && quotas->inherited.is_due &&
+    if (quotas != nullptr && quotas->inherited.is_due &&
         session_knows_of_quotas(quotas->config.session)) {
         allowances_want_survey(&quotas->allowances, true);
     }
@@ -53,7 +53,7 @@ void quota_inherited_survey(struct quotas *quotas)
     struct quota_inherited *inherited = &quotas->inherited;
 
     if (!inherited->is_due ||
-        (inherited->files == NULL &&
+        (inherited->files == nullptr &&
          file_store_list_growing(quotas->config.files, &inherited->files,
                                  &inherited->n) != 0)) {
         return;
@@ -66,5 +66,5 @@ void quota_inherited_survey(struct quotas *quotas)
     }
     inherited->is_due = false;
     free(inherited->files);
-    inherited->files = NULL;
+    inherited->files = nullptr;
 }

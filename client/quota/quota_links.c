@@ -57,7 +57,7 @@ static int add_entry(void *context,
                    ? add_directory(search, entry->ino)
                    : 0;
     }
-    if (entry->attr != NULL && entry->attr->nlink > 0) {
+    if (entry->attr != nullptr && entry->attr->nlink > 0) {
         attr = *entry->attr;
     } else {
         rc = meta_client_get_attr(search->quotas->config.meta, entry->ino,
@@ -109,7 +109,7 @@ static int check_file(const struct search *search, uint64_t ino)
     uint64_t place = 0;
     int rc = quotas_fetch_parent(search->quotas, ino, &place);
     bool moves = SEARCH(search->directories, search->n_directories, by_u64,
-                        place) != NULL;
+                        place) != nullptr;
 
     place = moves ? search->from : place;
     if (rc == 0) {

@@ -72,8 +72,8 @@ void quotas_note_nameless(struct quotas *quotas, uint64_t ino)
         return;
     }
     LOCK_GUARD(&quotas->lock);
-    if (hash_table_find(&quotas->nameless, hash_u64(ino)) == NULL &&
-        (file = malloc(sizeof *file)) != NULL) {
+    if (hash_table_find(&quotas->nameless, hash_u64(ino)) == nullptr &&
+        (file = malloc(sizeof *file)) != nullptr) {
         file->ino = ino;
         hash_table_insert(&quotas->nameless, &file->link, hash_u64(ino));
         allowances_want_survey(&quotas->allowances, info.n_open > 0);
@@ -111,7 +111,7 @@ static int count_file(struct quotas *quotas, uint64_t ino)
 
 static struct nameless_file *list_files(struct quotas *quotas)
 {
-    struct nameless_file *first = NULL;
+    struct nameless_file *first = nullptr;
 
     LOCK_GUARD(&quotas->lock);
     HASH_TABLE_FOR_EACH (link, &quotas->nameless) {
@@ -130,7 +130,7 @@ int quota_nameless_survey(void *context)
     struct nameless_file *next = list_files(quotas);
     int rc = 0;
 
-    while (rc == 0 && next != NULL) {
+    while (rc == 0 && next != nullptr) {
         struct nameless_file *file = next;
 
         next = file->next;

@@ -29,27 +29,27 @@ int quotas_new(const struct quotas_config *config, struct quotas **ret_quotas)
 {
     struct quotas *quotas = calloc(1, sizeof *quotas);
 
-    if (quotas == NULL) {
+    if (quotas == nullptr) {
         return -ENOMEM;
     }
     allowances_init(&quotas->allowances, config->meta, config->files,
                     config->leases, survey, quotas);
     quotas->config = *config;
-    (void)pthread_mutex_init(&quotas->lock, NULL);
+    (void)pthread_mutex_init(&quotas->lock, nullptr);
     *ret_quotas = quotas;
     return 0;
 }
 
 void quotas_stop(struct quotas *quotas)
 {
-    if (quotas != NULL) {
+    if (quotas != nullptr) {
         allowances_stop(&quotas->allowances);
     }
 }
 
 void quotas_free(struct quotas *quotas)
 {
-    if (quotas != NULL) {
+    if (quotas != nullptr) {
         quota_nameless_close(quotas);
         allowances_close(&quotas->allowances);
         (void)pthread_mutex_destroy(&quotas->lock);
@@ -95,7 +95,7 @@ int quotas_fetch_parent(struct quotas *quotas,
             (struct known_parent){ reply->ino[i - 1], reply->ino[i], read_ms };
     }
     (void)pthread_mutex_unlock(&quotas->lock);
-    gabion__ancestors_reply__free_unpacked(reply, NULL);
+    gabion__ancestors_reply__free_unpacked(reply, nullptr);
     return 0;
 }
 
@@ -105,7 +105,7 @@ static int get_parent(struct quotas *quotas, uint64_t ino, uint64_t *ret_parent)
     struct known_parent known;
     Gabion__Attr attr;
     bool is_cached =
-        inode != NULL && inode_attr(inode, &attr) && attr.parent != 0;
+        inode != nullptr && inode_attr(inode, &attr) && attr.parent != 0;
 
     inode_put(inode);
     if (is_cached) {
@@ -253,7 +253,7 @@ int quotas_total(struct quotas *quotas,
         *ret_total = (struct quota_amount){ reply->directory[0]->bytes,
                                             reply->directory[0]->files };
     }
-    gabion__usage_reply__free_unpacked(reply, NULL);
+    gabion__usage_reply__free_unpacked(reply, nullptr);
     return rc;
 }
 
@@ -287,7 +287,7 @@ static int limit_by_target(struct quotas *quotas,
                            struct statvfs *stat)
 {
     struct quota_charge charge = { 0 };
-    Gabion__AllowanceReply *reply = NULL;
+    Gabion__AllowanceReply *reply = nullptr;
     int rc = quotas_find(quotas, target, &charge);
 
     if (rc != 0 || charge.set.n == 0) {
@@ -295,11 +295,11 @@ static int limit_by_target(struct quotas *quotas,
     }
     rc = allowances_inquire(&quotas->allowances, &charge.set, &reply);
     for (size_t i = 0; rc == 0 && i < reply->n_allowance; i++) {
-        if (reply->allowance[i]->quota != NULL) {
+        if (reply->allowance[i]->quota != nullptr) {
             limit(reply->allowance[i]->quota, &least, stat);
         }
     }
-    gabion__allowance_reply__free_unpacked(reply, NULL);
+    gabion__allowance_reply__free_unpacked(reply, nullptr);
     return rc;
 }
 

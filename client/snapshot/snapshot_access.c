@@ -26,9 +26,9 @@ static int read_acl(const struct fs_caller *caller,
 {
     struct xattr_output acl = { caller, malloc(XATTR_SIZE_MAX), XATTR_SIZE_MAX,
                                 0 };
-    int rc = acl.data != NULL ? -ENODATA : -ENOMEM;
+    int rc = acl.data != nullptr ? -ENODATA : -ENOMEM;
 
-    if (acl.data != NULL && directory->attr.has_xattrs) {
+    if (acl.data != nullptr && directory->attr.has_xattrs) {
         rc = directory->snapshot != 0
                  ? snapshot_file_xattr(&acl, ACL_XATTR_ACCESS, directory)
                  : fs_getxattr(caller, directory->attr.ino, ACL_XATTR_ACCESS,
@@ -83,7 +83,7 @@ static int check_ancestor_for_all(const struct fs_caller *caller,
 {
     const uint32_t all = S_IXUSR | S_IXGRP | S_IXOTH;
     struct xattr_output before;
-    struct xattr_output now = { .data = NULL };
+    struct xattr_output now = { .data = nullptr };
     int rc = read_acl(caller, old, &before);
 
     if (rc == 0 && (before.length > 0 || (old->attr.mode & all) != all)) {
@@ -175,7 +175,7 @@ int snapshot_access_check_path(const struct fs_caller *caller,
 bool snapshot_access_is_restricted(const struct client *client,
                                    const Gabion__Attr *attr)
 {
-    return client->config.snapshot == NULL &&
+    return client->config.snapshot == nullptr &&
            (S_ISCHR(attr->mode) || S_ISBLK(attr->mode));
 }
 
@@ -188,7 +188,7 @@ int fs_snapshot_check_exec(const struct fs_caller *caller, uint64_t id)
     int rc = snapshot_node_get(caller->client, id, &node);
 
     if (rc != 0 || fs_is_privileged(caller) ||
-        caller->client->config.snapshot != NULL) {
+        caller->client->config.snapshot != nullptr) {
         return rc;
     }
     if (((attr->mode & S_ISUID) != 0 && attr->uid != fs_identify(caller).uid) ||

@@ -59,7 +59,7 @@ static struct cached_entry *find_locked(const struct snapshot_cache *cache,
             return entry;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static struct cached_entry *find_name_locked(
@@ -79,7 +79,7 @@ static struct cached_entry *find_name_locked(
             return entry;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static void drop_part_locked(struct snapshot_cache *cache,
@@ -94,7 +94,7 @@ static void shrink_locked(struct snapshot_cache *cache, size_t size)
 {
     struct cached_entry *next = TAILQ_FIRST(&cache->entries);
 
-    while (next != NULL && cache->size > size) {
+    while (next != nullptr && cache->size > size) {
         struct cached_entry *entry = next;
 
         next = TAILQ_NEXT(entry, by_age);
@@ -114,7 +114,7 @@ void snapshot_cache_init(struct snapshot_cache *cache,
                          size_t size_max)
 {
     *cache = (struct snapshot_cache){ .meta = meta, .size_max = size_max };
-    (void)pthread_mutex_init(&cache->lock, NULL);
+    (void)pthread_mutex_init(&cache->lock, nullptr);
     TAILQ_INIT(&cache->entries);
 }
 
@@ -136,19 +136,19 @@ static void add_locked(struct snapshot_cache *cache,
     struct cached_entry *entry =
         find_name_locked(cache, directory, found->name);
 
-    if (entry != NULL) { /* the kernel has dropped its caches */
+    if (entry != nullptr) { /* the kernel has dropped its caches */
         for (enum part part = 0; part < PARTS; part++) {
             entry->is_requested[part] = entry->parts[part].len > 0;
         }
         return;
     }
     entry = calloc(1, size);
-    if (entry == NULL) {
+    if (entry == nullptr) {
         return;
     }
     entry->parent = directory->attr.ino;
     entry->inode.snapshot = directory->snapshot;
-    entry->inode.attr = found->attr != NULL
+    entry->inode.attr = found->attr != nullptr
                             ? *found->attr
                             : (Gabion__Attr){ .ino = found->ino };
     entry->name_size = (uint8_t)found->name.len;
@@ -182,17 +182,17 @@ bool snapshot_cache_child(struct snapshot_cache *cache,
     LOCK_GUARD(&cache->lock);
     const struct cached_entry *entry = find_name_locked(cache, inode, name);
 
-    if (entry != NULL) {
+    if (entry != nullptr) {
         *inode = entry->inode;
     }
-    return entry != NULL;
+    return entry != nullptr;
 }
 
 bool snapshot_cache_has(struct snapshot_cache *cache,
                         const struct snapshot_inode *inode)
 {
     LOCK_GUARD(&cache->lock);
-    return find_locked(cache, inode->snapshot, inode->attr.ino) != NULL;
+    return find_locked(cache, inode->snapshot, inode->attr.ino) != nullptr;
 }
 
 /* ------------------------------------------------------------- prefetching */
@@ -236,7 +236,7 @@ static size_t choose(struct snapshot_cache *cache,
         struct cached_entry *entry = first;
 
         for (unsigned i = 0;
-             entry != NULL && i < PAGE_ENTRIES && n < NEIGHBORS_MAX; i++) {
+             entry != nullptr && i < PAGE_ENTRIES && n < NEIGHBORS_MAX; i++) {
             if (!entry->is_requested[part] && lacks(entry, part) &&
                 is_neighbor(cache, inode, &entry->inode)) {
                 /* A reply may have room for only a few listings. */
@@ -261,14 +261,14 @@ static void put_part(struct snapshot_cache *cache,
     LOCK_GUARD(&cache->lock);
     shrink_locked(cache, cache->size_max);
     entry = find_locked(cache, snapshot, ino);
-    if (entry != NULL && part == PART_ATTR) {
+    if (entry != nullptr && part == PART_ATTR) {
         entry->inode.attr = *(const Gabion__Attr *)message;
-    } else if (entry != NULL && entry->parts[part].data == NULL) {
+    } else if (entry != nullptr && entry->parts[part].data == nullptr) {
         ProtobufCBinaryData *bytes = &entry->parts[part];
 
         entry->is_requested[part] = true;
         bytes->data = malloc(protobuf_c_message_get_packed_size(message));
-        if (bytes->data != NULL) {
+        if (bytes->data != nullptr) {
             bytes->len = protobuf_c_message_pack(message, bytes->data);
             cache->size += bytes->len;
         }
@@ -286,16 +286,17 @@ static void *get_part(struct snapshot_cache *cache,
         [PART_LISTING] = &gabion__read_dir_reply__descriptor,
         [PART_XATTRS] = &gabion__inode_xattrs__descriptor,
     };
-    void *message = NULL;
+    void *message = nullptr;
     LOCK_GUARD(&cache->lock);
     struct cached_entry *entry =
         find_locked(cache, inode->snapshot, inode->attr.ino);
 
-    if (entry != NULL && entry->parts[part].len > 0) {
-        message = protobuf_c_message_unpack(
-            types[part], NULL, entry->parts[part].len, entry->parts[part].data);
+    if (entry != nullptr && entry->parts[part].len > 0) {
+        message = protobuf_c_message_unpack(types[part], nullptr,
+                                            entry->parts[part].len,
+                                            entry->parts[part].data);
     }
-    if (entry != NULL && part != PART_XATTRS) {
+    if (entry != nullptr && part != PART_XATTRS) {
         drop_part_locked(cache, &entry->parts[part]);
         /* Unless it was prefetched, the caller requests it now. */
         entry->is_requested[part] = true;
@@ -316,8 +317,8 @@ int snapshot_cache_list(struct snapshot_cache *cache,
     uint64_t also[NEIGHBORS_MAX];
     int rc;
 
-    *ret_page = after == 0 ? get_part(cache, directory, PART_LISTING) : NULL;
-    if (*ret_page != NULL) {
+    *ret_page = after == 0 ? get_part(cache, directory, PART_LISTING) : nullptr;
+    if (*ret_page != nullptr) {
         return 0;
     }
     if (after == 0 && snapshot_cache_has(cache, directory)) {
@@ -360,7 +361,7 @@ int snapshot_cache_attr(struct snapshot_cache *cache,
                  &reply->also[i]->base);
     }
     inode->attr = *reply->attr;
-    gabion__attr_reply__free_unpacked(reply, NULL);
+    gabion__attr_reply__free_unpacked(reply, nullptr);
     return rc;
 }
 
@@ -374,7 +375,7 @@ int snapshot_cache_layout(struct snapshot_cache *cache,
     int rc;
 
     *ret_page = get_part(cache, inode, PART_LAYOUT);
-    if (*ret_page != NULL) {
+    if (*ret_page != nullptr) {
         return 0;
     }
     rc = meta_client_get_layout(
@@ -387,14 +388,14 @@ int snapshot_cache_layout(struct snapshot_cache *cache,
         ret_page);
     for (size_t i = 0; rc == 0 && i < (*ret_page)->n_also; i++) {
         Gabion__GetLayoutReply *other = gabion__get_layout_reply__unpack(
-            NULL, (*ret_page)->also[i].len, (*ret_page)->also[i].data);
+            nullptr, (*ret_page)->also[i].len, (*ret_page)->also[i].data);
 
-        if (other != NULL && other->error == 0 && other->attr != NULL &&
-            other->end && validate_layout_reply(other, NULL) == 0) {
+        if (other != nullptr && other->error == 0 && other->attr != nullptr &&
+            other->end && validate_layout_reply(other, nullptr) == 0) {
             put_part(cache, inode->snapshot, other->attr->ino, PART_LAYOUT,
                      &other->base);
         }
-        gabion__get_layout_reply__free_unpacked(other, NULL);
+        gabion__get_layout_reply__free_unpacked(other, nullptr);
     }
     return rc;
 }
@@ -409,7 +410,7 @@ int snapshot_cache_xattrs(struct snapshot_cache *cache,
     int rc;
 
     *ret_xattrs = get_part(cache, inode, PART_XATTRS);
-    if (*ret_xattrs == NULL) {
+    if (*ret_xattrs == nullptr) {
         n = choose(cache, inode, PART_XATTRS, also);
     }
     if (n == 0) {
@@ -425,7 +426,7 @@ int snapshot_cache_xattrs(struct snapshot_cache *cache,
         put_part(cache, inode->snapshot, reply->also[i]->ino, PART_XATTRS,
                  &reply->also[i]->base);
     }
-    gabion__get_xattr_reply__free_unpacked(reply, NULL);
+    gabion__get_xattr_reply__free_unpacked(reply, nullptr);
     *ret_xattrs = get_part(cache, inode, PART_XATTRS);
     return 0;
 }

@@ -51,7 +51,7 @@ int snapshot_copy_source(void *context,
                          Gabion__GetLayoutReply **ret_page)
 {
     struct client *client = context;
-    Gabion__GetLayoutReply *page = NULL;
+    Gabion__GetLayoutReply *page = nullptr;
     struct snapshot_node node;
     int rc = snapshot_node_get(client, id, &node);
 
@@ -68,7 +68,7 @@ int snapshot_copy_source(void *context,
     }
     if (page->attr->ino != node.inode.attr.ino ||
         !may_share_page(client, page)) {
-        gabion__get_layout_reply__free_unpacked(page, NULL);
+        gabion__get_layout_reply__free_unpacked(page, nullptr);
         return -EOPNOTSUPP;
     }
     *ret_page = page;

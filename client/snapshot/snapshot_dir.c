@@ -31,7 +31,7 @@ struct fs_snapshot_dir {
 
 bool fs_is_snapdir(const struct client *client, const char *name)
 {
-    return client->config.snapdir != NULL &&
+    return client->config.snapdir != nullptr &&
            strcmp(name, client->config.snapdir) == 0;
 }
 
@@ -51,7 +51,8 @@ int snapshot_dir_find_snapdir(struct client *client, struct snapshot_node *node)
     if (rc != 0) {
         return rc;
     }
-    rc = snapshot_narrow(client->meta, catalog->list, node->top, NULL, &near);
+    rc =
+        snapshot_narrow(client->meta, catalog->list, node->top, nullptr, &near);
     rc = rc != 0 ? rc : -ENOENT;
     for (size_t i = near.n_snapshot; rc == -ENOENT && i-- > 0;) {
         const Gabion__Snapshot *snapshot = near.snapshot[i];
@@ -202,7 +203,7 @@ static int find_entrance(const struct fs_caller *caller,
     struct fs_caller user;
     int rc;
 
-    given.identify = NULL;
+    given.identify = nullptr;
     if (find_recent(&given, parent, name, node)) {
         return 0;
     }
@@ -235,10 +236,10 @@ static int find_parent(struct client *client, struct snapshot_node *node)
             return rc;
         }
         snapshot = snapshot_find_number(catalog->list, node->inode.snapshot);
-        if (snapshot != NULL && node->top != 0 &&
+        if (snapshot != nullptr && node->top != 0 &&
             snapshot_find_ino(snapshot, node->top) == node->inode.attr.ino) {
             key = (struct snapshot_key){ .ino = node->top, .top = node->top };
-        } else if (snapshot == NULL ||
+        } else if (snapshot == nullptr ||
                    node->inode.attr.ino == FILESYSTEM_ROOT) {
             rc = -ESTALE;
         }
@@ -306,7 +307,8 @@ int fs_snapshot_opendir(struct client *client,
                         bool *ret_is_constant)
 {
     struct fs_snapshot_dir *dir = calloc(1, sizeof *dir);
-    int rc = dir != NULL ? snapshot_node_get(client, id, &dir->node) : -ENOMEM;
+    int rc =
+        dir != nullptr ? snapshot_node_get(client, id, &dir->node) : -ENOMEM;
 
     if (rc != 0) {
         free(dir);
@@ -321,7 +323,7 @@ int fs_snapshot_opendir(struct client *client,
 
 void fs_snapshot_closedir(struct fs_snapshot_dir *dir)
 {
-    gabion__read_dir_reply__free_unpacked(dir->page, NULL);
+    gabion__read_dir_reply__free_unpacked(dir->page, nullptr);
     free(dir);
 }
 
@@ -360,7 +362,7 @@ static int list_snapshots(const struct fs_snapshot_dir *dir,
 
     if (rc == 0) {
         rc = snapshot_narrow(dir->client->meta, catalog->list, dir->node.top,
-                             NULL, &near);
+                             nullptr, &near);
     }
     for (size_t i = 0; rc == 0 && has_room && i < near.n_snapshot; i++) {
         const Gabion__Snapshot *snapshot = near.snapshot[i];
@@ -387,12 +389,12 @@ static int load_page(struct fs_snapshot_dir *dir, uint64_t after)
 {
     const Gabion__ReadDirReply *page = dir->page;
 
-    if (page != NULL && after >= dir->page_after &&
+    if (page != nullptr && after >= dir->page_after &&
         (page->end || after < page->entry[page->n_entry - 1]->cookie)) {
         return 0;
     }
-    gabion__read_dir_reply__free_unpacked(dir->page, NULL);
-    dir->page = NULL;
+    gabion__read_dir_reply__free_unpacked(dir->page, nullptr);
+    dir->page = nullptr;
     dir->page_after = after;
     return snapshot_cache_list(&dir->client->snapshots->cache, &dir->node.inode,
                                after, &dir->page);
@@ -415,7 +417,7 @@ static bool list_entry(const struct fs_snapshot_dir *dir,
         .offset = found->cookie + N_DOTS,
     };
 
-    if (with_attr && found->attr != NULL && found->attr->data_version != 0 &&
+    if (with_attr && found->attr != nullptr && found->attr->data_version != 0 &&
         !snapshot_access_is_restricted(dir->client, found->attr)) {
         const struct snapshot_node node = { .inode = { snapshot, *found->attr },
                                             .top = dir->node.top,
@@ -423,7 +425,7 @@ static bool list_entry(const struct fs_snapshot_dir *dir,
 
         dirent.entry = snapshot_node_grant(dir->client, &node, &entry) == 0
                            ? &entry
-                           : NULL;
+                           : nullptr;
     }
     if (add(context, &dirent)) {
         return true;
@@ -459,7 +461,7 @@ int fs_snapshot_readdir(struct fs_snapshot_dir *dir,
         return list_snapshots(dir, offset - N_DOTS, add, context);
     }
     rc = inode->attr.size > 0 ? load_page(dir, offset - N_DOTS) : 0;
-    for (size_t i = 0; dir->page != NULL && i < dir->page->n_entry; i++) {
+    for (size_t i = 0; dir->page != nullptr && i < dir->page->n_entry; i++) {
         if (dir->page->entry[i]->cookie + N_DOTS > offset &&
             !list_entry(dir, dir->page->entry[i], with_attr, add, context)) {
             break;

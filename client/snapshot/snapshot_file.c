@@ -81,7 +81,7 @@ static int add_xattrs(struct xattr_output *output,
                       const ProtobufCBinaryData *values,
                       size_t n)
 {
-    if (name == NULL) {
+    if (name == nullptr) {
         fs_xattr_add_names(output, names, n);
         return 0;
     }
@@ -101,7 +101,7 @@ int snapshot_file_xattr(struct xattr_output *output,
 {
     Gabion__GetXattrRequest request =
         GET_XATTR_REQUEST(.snapshot = inode->snapshot, .ino = inode->attr.ino,
-                          .name = wire_text(name != NULL ? name : ""));
+                          .name = wire_text(name != nullptr ? name : ""));
     struct client *client = output->caller->client;
     Gabion__GetXattrReply *reply;
     Gabion__InodeXattrs *all;
@@ -110,19 +110,19 @@ int snapshot_file_xattr(struct xattr_output *output,
     if (rc != 0) {
         return rc;
     }
-    if (all != NULL) {
+    if (all != nullptr) {
         rc = add_xattrs(output, name, all->name, all->value, all->n_name);
-        gabion__inode_xattrs__free_unpacked(all, NULL);
+        gabion__inode_xattrs__free_unpacked(all, nullptr);
         return rc;
     }
     rc = call_get_xattr(meta_to_inode(client->meta, inode->attr.ino), &request,
                         &reply);
     if (rc == 0) {
-        rc = name != NULL
+        rc = name != nullptr
                  ? add_xattrs(output, name, &request.name, &reply->value, 1)
                  : add_xattrs(output, name, reply->name, reply->name,
                               reply->n_name);
-        gabion__get_xattr_reply__free_unpacked(reply, NULL);
+        gabion__get_xattr_reply__free_unpacked(reply, nullptr);
     }
     return rc;
 }
@@ -151,7 +151,7 @@ static int get_annotation(struct xattr_output *output,
     }
     fs_xattr_add(output, value.data, value.len);
     free(value.data);
-    gabion__inspect_reply__free_unpacked(reply, NULL);
+    gabion__inspect_reply__free_unpacked(reply, nullptr);
     file_put(file);
     return rc;
 }
@@ -170,7 +170,7 @@ int fs_snapshot_getxattr(const struct fs_caller *caller,
     if (rc != 0) {
         return rc;
     }
-    if (name == NULL) {
+    if (name == nullptr) {
         if (fs_shows_annotation(caller, attr)) {
             fs_xattr_add(&output, PORTABLE_XATTR, sizeof PORTABLE_XATTR);
         }

@@ -23,7 +23,7 @@ static int append_page(Gabion__ListSnapshotsReply *list,
         reallocarray(list->snapshot, list->n_snapshot + page->n_snapshot + 1,
                      sizeof(Gabion__Snapshot *));
 
-    if (all != NULL) {
+    if (all != nullptr) {
         for (size_t i = 0; i < page->n_snapshot; i++) {
             all[list->n_snapshot++] = page->snapshot[i];
         }
@@ -31,28 +31,28 @@ static int append_page(Gabion__ListSnapshotsReply *list,
         list->next = page->next;
         page->n_snapshot = 0;
     }
-    gabion__list_snapshots_reply__free_unpacked(page, NULL);
-    return all != NULL ? 0 : -ENOMEM;
+    gabion__list_snapshots_reply__free_unpacked(page, nullptr);
+    return all != nullptr ? 0 : -ENOMEM;
 }
 
 int snapshot_find_all(struct meta_client *meta,
                       Gabion__ListSnapshotsReply **ret_list)
 {
     Gabion__ListSnapshotsRequest request = LIST_SNAPSHOTS_REQUEST();
-    Gabion__ListSnapshotsReply *list = NULL;
+    Gabion__ListSnapshotsReply *list = nullptr;
 
     do {
         Gabion__ListSnapshotsReply *page;
         int rc = call_list_snapshots(meta_to_shard(meta, 0), &request, &page);
 
-        if (rc == 0 && list != NULL) {
+        if (rc == 0 && list != nullptr) {
             rc = append_page(list, page);
         }
         if (rc != 0) {
-            gabion__list_snapshots_reply__free_unpacked(list, NULL);
+            gabion__list_snapshots_reply__free_unpacked(list, nullptr);
             return rc;
         }
-        list = list != NULL ? list : page;
+        list = list != nullptr ? list : page;
         request.after = list->next;
     } while (request.after != 0);
     *ret_list = list;
@@ -69,7 +69,7 @@ const Gabion__Snapshot *snapshot_find_number(
         SEARCH(list->snapshot, list->n_snapshot, by_number,
                &(Gabion__Snapshot){ .number = number });
 
-    return found != NULL ? *found : NULL;
+    return found != nullptr ? *found : nullptr;
 }
 
 int snapshot_find_attr(struct meta_client *meta, struct snapshot_inode *inode)
@@ -81,7 +81,7 @@ int snapshot_find_attr(struct meta_client *meta, struct snapshot_inode *inode)
     if (rc == 0) {
         inode->attr = attr_copy(reply->attr);
     }
-    gabion__attr_reply__free_unpacked(reply, NULL);
+    gabion__attr_reply__free_unpacked(reply, nullptr);
     return rc;
 }
 
@@ -97,7 +97,7 @@ int snapshot_find_child(struct meta_client *meta,
     if (rc == 0) {
         inode->attr = attr_copy(reply->attr);
     }
-    gabion__attr_reply__free_unpacked(reply, NULL);
+    gabion__attr_reply__free_unpacked(reply, nullptr);
     return rc == -EXDEV ? -ENOENT : rc;
 }
 
@@ -191,8 +191,8 @@ static const Gabion__Snapshot *match(const Gabion__ListSnapshotsReply *list,
                                      uint64_t ino,
                                      ProtobufCBinaryData path)
 {
-    const Gabion__Snapshot *found = NULL;
-    const Gabion__Snapshot *own = NULL;
+    const Gabion__Snapshot *found = nullptr;
+    const Gabion__Snapshot *own = nullptr;
 
     for (size_t i = 0; i < list->n_snapshot; i++) {
         const Gabion__Snapshot *snapshot = list->snapshot[i];
@@ -201,7 +201,7 @@ static const Gabion__Snapshot *match(const Gabion__ListSnapshotsReply *list,
             continue;
         }
         if (snapshot_owner(snapshot) == ino &&
-            (own == NULL || snapshot->distance < own->distance)) {
+            (own == nullptr || snapshot->distance < own->distance)) {
             own = snapshot;
         }
         if (strlen(snapshot->path) == path.len + 1 &&
@@ -209,7 +209,7 @@ static const Gabion__Snapshot *match(const Gabion__ListSnapshotsReply *list,
             found = snapshot;
         }
     }
-    return own != NULL ? own : found;
+    return own != nullptr ? own : found;
 }
 
 /* Find the last directory on `*path` that has the snapshot, and advance `*path`
@@ -221,7 +221,7 @@ static int find_top(struct meta_client *meta,
                     struct snapshot_inode *ret_top)
 {
     struct snapshot_inode live = { .attr.ino = start };
-    Gabion__ListSnapshotsReply *list = NULL;
+    Gabion__ListSnapshotsReply *list = nullptr;
     const char *whole = *path;
     const char *rest = whole;
     int rc = snapshot_find_all(meta, &list);
@@ -233,7 +233,7 @@ static int find_top(struct meta_client *meta,
                   wire_bytes(whole, (size_t)(rest - whole)));
         ProtobufCBinaryData next;
 
-        if (found != NULL) {
+        if (found != nullptr) {
             ret_top->snapshot = found->number;
             ret_top->attr.ino = found->directory;
             *path = rest;
@@ -248,7 +248,7 @@ static int find_top(struct meta_client *meta,
             rc = 0;
         }
     }
-    gabion__list_snapshots_reply__free_unpacked(list, NULL);
+    gabion__list_snapshots_reply__free_unpacked(list, nullptr);
     return rc == 0 && ret_top->snapshot == 0 ? -ESRCH : rc;
 }
 

@@ -41,7 +41,7 @@ static bool set_reader(struct client *client,
     reader.id = hash_u64(session_number(client->session)) + snapshot;
     reader.command = command;
     reader.keep_s = keep_s;
-    rc = CALL_CHANGE_SNAPSHOT(meta_to_shard(client->meta, 0), NULL,
+    rc = CALL_CHANGE_SNAPSHOT(meta_to_shard(client->meta, 0), nullptr,
                               .action =
                                   GABION__SNAPSHOT_ACTION__SNAPSHOT_SET_READER,
                               .number = snapshot, .reader = &reader);
@@ -147,7 +147,7 @@ void fs_snapshot_release(struct client *client, uint64_t id)
 
 void fs_snapshots_stop(struct fs_snapshots *all)
 {
-    if (all != NULL) {
+    if (all != nullptr) {
         worker_stop(&all->holder);
     }
 }

@@ -66,7 +66,7 @@ static struct group *add_locked(struct snapshot_ids *ids,
 {
     struct group *added = malloc(sizeof *added);
 
-    if (added != NULL) {
+    if (added != nullptr) {
         *added = *group;
         hash_table_insert(&ids->groups, &added->link, hash_u64(added->number));
     }
@@ -83,14 +83,14 @@ static struct group *load_locked(struct snapshot_ids *ids, uint64_t number)
 
     name_of(number, name);
     if (readlinkat(dirfd(ids->dir), name, text, sizeof text - 1) <= 0) {
-        return NULL;
+        return nullptr;
     }
     for (size_t i = 0; i < N_FIELDS; i++) {
         group.fields[i] = strtoull(rest, &rest, 16);
     }
     if (number_of(&group) != number) {
         (void)unlinkat(dirfd(ids->dir), name, 0);
-        return NULL;
+        return nullptr;
     }
     return add_locked(ids, &group);
 }
@@ -126,13 +126,14 @@ static struct group *find_locked(struct snapshot_ids *ids, uint64_t number)
     struct group *group = HASH_ENTRY(
         hash_table_find(&ids->groups, hash_u64(number)), struct group, link);
 
-    return group == NULL && ids->dir != NULL ? load_locked(ids, number) : group;
+    return group == nullptr && ids->dir != nullptr ? load_locked(ids, number)
+                                                   : group;
 }
 
 void snapshot_ids_init(struct snapshot_ids *ids)
 {
-    *ids = (struct snapshot_ids){ .dir = NULL };
-    (void)pthread_mutex_init(&ids->lock, NULL);
+    *ids = (struct snapshot_ids){ .dir = nullptr };
+    (void)pthread_mutex_init(&ids->lock, nullptr);
 }
 
 void snapshot_ids_close(struct snapshot_ids *ids)
@@ -141,7 +142,7 @@ void snapshot_ids_close(struct snapshot_ids *ids)
         free(HASH_ENTRY(link, struct group, link));
     }
     hash_table_close(&ids->groups);
-    if (ids->dir != NULL) {
+    if (ids->dir != nullptr) {
         (void)closedir(ids->dir);
     }
     (void)pthread_mutex_destroy(&ids->lock);
@@ -153,11 +154,11 @@ void snapshot_ids_keep(struct snapshot_ids *ids, DIR *dir)
     const struct dirent *entry;
 
     LOCK_GUARD(&ids->lock);
-    assert(ids->dir == NULL);
+    assert(ids->dir == nullptr);
     ids->dir = dir;
     /* NOLINTNEXTLINE(concurrency-mt-unsafe): the lock guards the stream */
-    while ((entry = readdir(dir)) != NULL) {
-        (void)find_locked(ids, strtoull(entry->d_name, NULL, 16));
+    while ((entry = readdir(dir)) != nullptr) {
+        (void)find_locked(ids, strtoull(entry->d_name, nullptr, 16));
     }
 }
 
@@ -179,14 +180,14 @@ int snapshot_ids_encode(struct snapshot_ids *ids,
     wanted.number = number_of(&wanted);
     LOCK_GUARD(&ids->lock);
     group = find_locked(ids, wanted.number);
-    group = group != NULL ? group : add_locked(ids, &wanted);
-    if (group == NULL) {
+    group = group != nullptr ? group : add_locked(ids, &wanted);
+    if (group == nullptr) {
         return -ENOMEM;
     }
     if (memcmp(group->fields, wanted.fields, sizeof wanted.fields) != 0) {
         return -EEXIST;
     }
-    if (ids->dir != NULL && !group->is_saved) {
+    if (ids->dir != nullptr && !group->is_saved) {
         save_locked(ids, group);
     }
     *ret_id = group->number | (key->ino & LOW_MASK);
@@ -201,7 +202,7 @@ int snapshot_ids_decode(struct snapshot_ids *ids,
     LOCK_GUARD(&ids->lock);
     const struct group *group = find_locked(ids, id & ~LOW_MASK);
 
-    if (group == NULL) {
+    if (group == nullptr) {
         return -ESTALE;
     }
     ret_key->snapshot = group->fields[SNAPSHOT];
@@ -221,10 +222,10 @@ void snapshot_ids_prune(struct snapshot_ids *ids,
         char name[HEX_SIZE];
 
         if (group->fields[SNAPSHOT] == 0 ||
-            snapshot_find_number(list, group->fields[SNAPSHOT]) != NULL) {
+            snapshot_find_number(list, group->fields[SNAPSHOT]) != nullptr) {
             continue;
         }
-        if (ids->dir != NULL) {
+        if (ids->dir != nullptr) {
             name_of(group->number, name);
             (void)unlinkat(dirfd(ids->dir), name, 0);
         }

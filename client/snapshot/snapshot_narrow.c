@@ -93,7 +93,7 @@ static int find_ancestors(struct search *search,
 
 static bool has_name(const Gabion__Snapshot *snapshot, const char *name)
 {
-    return name == NULL || strcmp(snapshot->name, name) == 0;
+    return name == nullptr || strcmp(snapshot->name, name) == 0;
 }
 
 int snapshot_narrow(struct meta_client *meta,
@@ -110,7 +110,7 @@ int snapshot_narrow(struct meta_client *meta,
     *ret_view = (Gabion__ListSnapshotsReply){
         .snapshot = calloc(list->n_snapshot + 1, sizeof(Gabion__Snapshot *))
     };
-    if (ret_view->snapshot == NULL) {
+    if (ret_view->snapshot == nullptr) {
         return -ENOMEM;
     }
     for (size_t i = 0; i < list->n_snapshot; i++) {

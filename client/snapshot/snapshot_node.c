@@ -40,12 +40,12 @@ static int make_tables(struct client *client)
 {
     struct fs_snapshots *all = calloc(1, sizeof *all);
 
-    if (all == NULL) {
+    if (all == nullptr) {
         return -ENOMEM;
     }
     snapshot_cache_init(&all->cache, client->meta,
                         client->config.cache_size / CACHE_PART);
-    (void)pthread_mutex_init(&all->lock, NULL);
+    (void)pthread_mutex_init(&all->lock, nullptr);
     snapshot_ids_init(&all->ids);
     client->snapshots = all;
     client->file_meta.get_snapshot_layout = snapshot_file_layout;
@@ -64,7 +64,7 @@ int fs_snapshots_init(struct client *client,
     struct fs_entry entry = { 0 };
     int rc = make_tables(client);
 
-    if (rc != 0 || client->config.snapshot == NULL || path == NULL) {
+    if (rc != 0 || client->config.snapshot == nullptr || path == nullptr) {
         return rc;
     }
     rc = snapshot_find_path(client->meta, start, path, client->config.snapshot,
@@ -99,7 +99,7 @@ void fs_snapshot_keep_ids(struct client *client, unsigned number)
 
 void fs_snapshots_free(struct fs_snapshots *all)
 {
-    if (all == NULL) {
+    if (all == nullptr) {
         return;
     }
     HASH_TABLE_FOR_EACH (link, &all->by_id) {
@@ -131,7 +131,7 @@ ino_t snapshot_st_ino(struct client *client, uint64_t snapshot, uint64_t ino)
     uint64_t number = hash_u64(hash_u64(snapshot) ^ range);
     struct tag *tag;
 
-    if (client->config.snapshot != NULL) {
+    if (client->config.snapshot != nullptr) {
         return fs_st_ino(client, ino);
     }
     LOCK_GUARD(&all->lock);
@@ -139,16 +139,17 @@ ino_t snapshot_st_ino(struct client *client, uint64_t snapshot, uint64_t ino)
         number = (number + 1) % (1u << (SNAPSHOT_INO_BITS - RANGE_BITS));
         tag = HASH_ENTRY(hash_table_find(&all->tags, hash_u64(number)),
                          struct tag, link);
-    } while (tag != NULL && (tag->snapshot != snapshot || tag->range != range));
-    if (tag == NULL && (tag = malloc(sizeof *tag)) != NULL) {
+    } while (tag != nullptr &&
+             (tag->snapshot != snapshot || tag->range != range));
+    if (tag == nullptr && (tag = malloc(sizeof *tag)) != nullptr) {
         *tag = (struct tag){ .number = number,
                              .snapshot = snapshot,
                              .range = range };
         hash_table_insert(&all->tags, &tag->link, hash_u64(number));
     }
-    return tag != NULL ? ino_reserved_st_ino(number << RANGE_BITS |
-                                             ino % (1u << RANGE_BITS))
-                       : 0;
+    return tag != nullptr ? ino_reserved_st_ino(number << RANGE_BITS |
+                                                ino % (1u << RANGE_BITS))
+                          : 0;
 }
 
 /* Free the tags of deleted snapshots. */
@@ -159,7 +160,7 @@ static void prune_tags_locked(struct fs_snapshots *all,
         struct tag *tag = HASH_ENTRY(link, struct tag, link);
 
         if (tag->snapshot != 0 && list->n_snapshot > 0 &&
-            snapshot_find_number(list, tag->snapshot) == NULL) {
+            snapshot_find_number(list, tag->snapshot) == nullptr) {
             hash_table_remove(&all->tags, link);
             free(tag);
         }
@@ -170,9 +171,9 @@ static void prune_tags_locked(struct fs_snapshots *all,
 
 void snapshot_catalog_unref(struct snapshot_catalog *catalog)
 {
-    if (catalog != NULL &&
+    if (catalog != nullptr &&
         __atomic_sub_fetch(&catalog->n_refs, 1, __ATOMIC_ACQ_REL) == 0) {
-        gabion__list_snapshots_reply__free_unpacked(catalog->list, NULL);
+        gabion__list_snapshots_reply__free_unpacked(catalog->list, nullptr);
         free(catalog);
     }
 }
@@ -186,24 +187,24 @@ int snapshot_catalog_get(struct client *client,
     int rc;
 
     (void)pthread_mutex_lock(&all->lock);
-    *ret_catalog = must_fetch ? NULL : all->catalog;
-    if (*ret_catalog != NULL) {
+    *ret_catalog = must_fetch ? nullptr : all->catalog;
+    if (*ret_catalog != nullptr) {
         (void)__atomic_add_fetch(&all->catalog->n_refs, 1, __ATOMIC_RELAXED);
     }
     (void)pthread_mutex_unlock(&all->lock);
-    if (*ret_catalog != NULL) {
+    if (*ret_catalog != nullptr) {
         return 0;
     }
     catalog = calloc(1, sizeof *catalog);
-    rc = catalog != NULL ? snapshot_find_all(client->meta, &catalog->list)
-                         : -ENOMEM;
+    rc = catalog != nullptr ? snapshot_find_all(client->meta, &catalog->list)
+                            : -ENOMEM;
     if (rc != 0) {
         free(catalog);
         return rc;
     }
     catalog->n_refs = 2;
     (void)pthread_mutex_lock(&all->lock);
-    if (all->catalog != NULL &&
+    if (all->catalog != nullptr &&
         all->catalog->list->version < catalog->list->version) {
         prune_tags_locked(all, catalog->list);
         snapshot_ids_prune(&all->ids, catalog->list);
@@ -231,10 +232,10 @@ static bool copy_referenced(struct fs_snapshots *all,
     LOCK_GUARD(&all->lock);
     const struct referenced *found = find_locked(all, id);
 
-    if (found != NULL) {
+    if (found != nullptr) {
         *ret_node = found->node;
     }
-    return found != NULL;
+    return found != nullptr;
 }
 
 int snapshot_node_fetch(struct client *client,
@@ -306,7 +307,7 @@ static void record(struct ledger *ledger, const struct referenced *added)
     Gabion__SavedSnapshotNode saved = GABION__SAVED_SNAPSHOT_NODE__INIT;
     struct arena arena = { 0 };
 
-    if (ledger != NULL) {
+    if (ledger != nullptr) {
         save_node(added, &arena, &saved);
         ledger_put(ledger, LEDGER_KEY(LEDGER_SNAPSHOT_NODES, added->id, 0),
                    &saved.base);
@@ -321,7 +322,7 @@ static int add_locked(struct fs_snapshots *all,
 {
     struct referenced *added = malloc(sizeof *added);
 
-    if (added == NULL) {
+    if (added == nullptr) {
         return -ENOMEM;
     }
     *added = (struct referenced){ .id = id, .n_refs = n_refs, .node = *node };
@@ -343,7 +344,7 @@ static uint64_t new_id_locked(struct fs_snapshots *all,
 
     do {
         rc = snapshot_ids_encode(&all->ids, &key, variant++, &id);
-    } while (rc == -EEXIST || (rc == 0 && find_locked(all, id) != NULL));
+    } while (rc == -EEXIST || (rc == 0 && find_locked(all, id) != nullptr));
     return rc == 0 ? id : 0;
 }
 
@@ -411,9 +412,9 @@ void fs_snapshot_forget(struct client *client, uint64_t id, uint64_t n)
     struct fs_snapshots *all = client->snapshots;
     LOCK_GUARD(&all->lock);
     struct referenced *found =
-        id != client->snapshot_root ? find_locked(all, id) : NULL;
+        id != client->snapshot_root ? find_locked(all, id) : nullptr;
 
-    if (found != NULL && (found->n_refs -= MIN(n, found->n_refs)) == 0) {
+    if (found != nullptr && (found->n_refs -= MIN(n, found->n_refs)) == 0) {
         ledger_erase(all->ledger, LEDGER_KEY(LEDGER_SNAPSHOT_NODES, id, 0));
         hash_table_remove(&all->by_id, &found->by_id);
         hash_table_remove(&all->by_inode, &found->by_inode);
@@ -442,7 +443,7 @@ int snapshot_node_missed(struct client *client, uint64_t id)
 
     (void)pthread_mutex_lock(&all->lock);
     found = find_locked(all, id);
-    if (found != NULL && found->n_misses++ % MISSES_PER_PAGE == 1) {
+    if (found != nullptr && found->n_misses++ % MISSES_PER_PAGE == 1) {
         copy = *found;
     }
     (void)pthread_mutex_unlock(&all->lock);
@@ -456,12 +457,12 @@ int snapshot_node_missed(struct client *client, uint64_t id)
     }
     (void)pthread_mutex_lock(&all->lock);
     found = find_locked(all, id);
-    if (found != NULL) {
+    if (found != nullptr) {
         found->next_page =
             page->end ? 0 : page->entry[page->n_entry - 1]->cookie;
     }
     (void)pthread_mutex_unlock(&all->lock);
-    gabion__read_dir_reply__free_unpacked(page, NULL);
+    gabion__read_dir_reply__free_unpacked(page, nullptr);
     return 0;
 }
 
@@ -502,7 +503,7 @@ static int load_node_locked(struct fs_snapshots *all,
                                   .top = saved->top,
                                   .found_in = saved->found_in };
 
-    if (saved->attr == NULL) {
+    if (saved->attr == nullptr) {
         return -EPROTO;
     }
     node.inode.attr = attr_copy(saved->attr);
@@ -526,7 +527,7 @@ int snapshot_node_load_all(struct client *client,
     for (size_t i = 0; rc == 0 && i < saved->n_tag; i++) {
         struct tag *tag = malloc(sizeof *tag);
 
-        if (tag == NULL) {
+        if (tag == nullptr) {
             return -ENOMEM;
         }
         *tag = (struct tag){ .number = saved->tag[i]->number,
@@ -546,7 +547,7 @@ int snapshot_node_recover_all(struct client *client,
 
     LOCK_GUARD(&all->lock);
     for (size_t i = 0; rc == 0 && i < saved->n_snapshot_node; i++) {
-        if (find_locked(all, saved->snapshot_node[i]->id) == NULL) {
+        if (find_locked(all, saved->snapshot_node[i]->id) == nullptr) {
             rc = load_node_locked(all, saved->snapshot_node[i]);
         }
     }

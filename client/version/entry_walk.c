@@ -12,7 +12,7 @@ int entry_walk(struct client *client,
     bool is_end = false;
     int rc = 0;
 
-    assert(query.from == NULL);
+    assert(query.from == nullptr);
     query.from = from;
     query.limit = query.limit != 0 ? query.limit : FS_LIST_LIMIT_MAX;
     while (rc == 0 && !is_end) {

@@ -24,12 +24,13 @@ static int remove_grants(struct client *client, const struct fs_info *info)
     const Gabion__S3__Annotation *annotation =
         arena_unpack(&arena, &gabion__s3__annotation__descriptor,
                      info->annotation.data, info->annotation.size);
-    Gabion__S3__Acl *acl = annotation != NULL && annotation->object != NULL
-                               ? annotation->object->acl
-                               : NULL;
+    Gabion__S3__Acl *acl =
+        annotation != nullptr && annotation->object != nullptr
+            ? annotation->object->acl
+            : nullptr;
     int rc = 0;
 
-    if (acl != NULL && acl->n_grant > 0) {
+    if (acl != nullptr && acl->n_grant > 0) {
         struct fs_annotate change = { .expected = info->annotation };
         uint8_t *data;
 
@@ -142,12 +143,13 @@ static bool may_be_home(const struct fs_info *file,
     const Gabion__S3__Annotation *record = unpack(&arena, file);
     const Gabion__S3__Annotation *settings = unpack(&arena, bucket);
     const Gabion__S3__Admission *admission =
-        record != NULL && record->object != NULL ? record->object->admission
-                                                 : NULL;
+        record != nullptr && record->object != nullptr
+            ? record->object->admission
+            : nullptr;
     bool may_be =
-        admission == NULL || admission->bucket_ino == bucket->ino ||
-        (admission->bucket_created_ns != 0 && settings != NULL &&
-         settings->bucket != NULL &&
+        admission == nullptr || admission->bucket_ino == bucket->ino ||
+        (admission->bucket_created_ns != 0 && settings != nullptr &&
+         settings->bucket != nullptr &&
          admission->bucket_created_ns == settings->bucket->created_ns);
 
     arena_close(&arena);
@@ -158,7 +160,7 @@ static bool may_be_home(const struct fs_info *file,
 static int check_outside(struct client *client, uint64_t ino, uint64_t bucket)
 {
     Gabion__InodeQuery query = GABION__INODE_QUERY__INIT;
-    Gabion__InodeInfo *info = NULL;
+    Gabion__InodeInfo *info = nullptr;
     int rc;
 
     query.ino = ino;
@@ -171,15 +173,15 @@ static int check_outside(struct client *client, uint64_t ino, uint64_t bucket)
                                      &found);
         rc = rc == 0 && found == bucket ? -EEXIST : rc;
     }
-    gabion__inode_info__free_unpacked(info, NULL);
+    gabion__inode_info__free_unpacked(info, nullptr);
     return rc;
 }
 
 uint64_t fs_grants_before_unlink(struct client *client, struct fs_name name)
 {
     uint64_t ino = inode_name_find(client->inodes, name.parent, name.name);
-    struct inode *inode = ino != 0 ? inode_find(client->inodes, ino) : NULL;
-    bool may_leave = inode != NULL && S_ISREG(inode_info(inode).mode) &&
+    struct inode *inode = ino != 0 ? inode_find(client->inodes, ino) : nullptr;
+    bool may_leave = inode != nullptr && S_ISREG(inode_info(inode).mode) &&
                      inode_info(inode).n_links > 1 &&
                      inode_last_attr(inode).has_annotation;
 
@@ -277,9 +279,9 @@ int fs_grants_setattr(const struct fs_caller *caller,
 {
     struct inode *inode = (set->valid & FS_SET_MODE) != 0
                               ? inode_find(caller->client->inodes, ino)
-                              : NULL;
+                              : nullptr;
     const Gabion__Attr before =
-        inode != NULL ? inode_last_attr(inode) : (Gabion__Attr){ 0 };
+        inode != nullptr ? inode_last_attr(inode) : (Gabion__Attr){ 0 };
     int rc = fs_setattr(caller, ino, set, ret_attr);
 
     inode_put(inode);

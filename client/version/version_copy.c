@@ -59,7 +59,7 @@ static struct version identify(struct copy *copy,
     Gabion__S3__Annotation *annotation =
         arena_unpack(&copy->arena, &gabion__s3__annotation__descriptor,
                      info->annotation.data, info->annotation.size);
-    bool has_record = annotation != NULL && annotation->object != NULL;
+    bool has_record = annotation != nullptr && annotation->object != nullptr;
     struct object_claim claim;
 
     if (!has_record) {
@@ -135,7 +135,8 @@ static int enter(struct copy *copy, const char *name, bool creates)
         const struct fs_placement placement = { ino_slot(entry.parent),
                                                 parent.policy };
 
-        rc = fs_whole_mkdir(copy->client, entry, &properties, &placement, NULL);
+        rc = fs_whole_mkdir(copy->client, entry, &properties, &placement,
+                            nullptr);
     }
     fs_info_clear(&parent);
     return rc == 0 || rc == -EEXIST
@@ -154,7 +155,7 @@ static int find_place(struct copy *copy, bool creates_history)
     rc = enter(copy, HISTORY_PARENT, creates_history);
     rc = rc != 0 ? rc : enter(copy, HISTORY_DIRECTORY, creates_history);
     history_name_path(copy->key->text, 0, path);
-    while (rc == 0 && strchr(rest, '/') != NULL) {
+    while (rc == 0 && strchr(rest, '/') != nullptr) {
         rc = enter(copy, strsep(&rest, "/"), true);
     }
     (void)snprintf(copy->prefix, sizeof copy->prefix, "%.*s",
@@ -193,7 +194,7 @@ static bool is_same_version(struct copy *copy, const struct fs_info *entry)
 static bool note_entry(struct copy *copy, const struct fs_list_entry *entry)
 {
     const char *digits = entry->name + strlen(copy->prefix);
-    const uint64_t position = ~(uint64_t)strtoull(digits, NULL, 16);
+    const uint64_t position = ~(uint64_t)strtoull(digits, nullptr, 16);
     struct fs_info info = entry->info;
 
     if (!S_ISREG(info.mode) ||
@@ -235,11 +236,11 @@ static int read_entries(struct copy *copy)
 static void record_arrival(struct copy *copy, Gabion__S3__Object *record)
 {
     if ((copy->file.arrived_ns == 0 && !copy->key->has_moved) ||
-        (record->admission == NULL && record->acl == NULL &&
+        (record->admission == nullptr && record->acl == nullptr &&
          record->n_headers == 0)) {
         return;
     }
-    if (record->admission == NULL) {
+    if (record->admission == nullptr) {
         record->admission = ARENA_NEW(&copy->arena, Gabion__S3__Admission, 1);
         gabion__s3__admission__init(record->admission);
     }
@@ -296,7 +297,7 @@ static int set_mtime(const struct copy *copy, uint64_t ino)
     body.ino = ino;
     body.valid = SET_ATTR_MTIME;
     body.mtime_ns = copy->file.mtime_ns;
-    return whole_submit(copy->client, on_inode(ino), &op, NULL);
+    return whole_submit(copy->client, on_inode(ino), &op, nullptr);
 }
 
 static void pass_gate(struct copy *copy, struct fs_properties *properties)
@@ -320,7 +321,7 @@ static int publish(struct copy *copy, uint64_t position)
     struct fs_properties properties = { .mode = file->mode & ACCESSPERMS,
                                         .uid = file->uid,
                                         .gid = file->gid };
-    struct fs_draft *draft = NULL;
+    struct fs_draft *draft = nullptr;
     struct fs_info entry;
     int rc =
         fs_whole_get_acl(copy->client, file, FS_ACL_ACCESS, &properties.acl);
@@ -368,9 +369,10 @@ static int add_entry(struct copy *copy)
     rc = publish(copy, position);
     if (rc == 0 && former->ino != 0 && !replaces) {
         rc = fs_whole_remove(copy->client, name_at(copy, copy->former_position),
-                             (struct fs_condition){ .kind = FS_IF_ANY }, NULL);
+                             (struct fs_condition){ .kind = FS_IF_ANY },
+                             nullptr);
     }
-    inode_change_end(&unlinked, NULL);
+    inode_change_end(&unlinked, nullptr);
     return rc;
 }
 
@@ -382,7 +384,7 @@ static int add_charged(struct copy *copy, enum version_fate fate)
                                       .size = copy->file.size };
     bool has_copy = copy->former.ino != 0 && copy->former.ino != copy->file.ino;
     bool grows = fate == VERSION_EDITED || fate == VERSION_MOVED;
-    struct quota_charge *charge = NULL;
+    struct quota_charge *charge = nullptr;
     int rc = grows && !has_copy
                  ? fs_whole_charge(copy->client, &growth, &charge)
                  : 0;
@@ -489,7 +491,7 @@ int version_copy(struct client *client,
 
     assert(key->place != VERSION_INDEX);
     assert(key->place != VERSION_IN_HISTORY || ino != 0);
-    *ret_mutex = NULL;
+    *ret_mutex = nullptr;
     if (meta_client_is_mirrored(client->meta, key->name.parent)) {
         return 0;
     }

@@ -15,7 +15,7 @@ static bool get_origin(const struct fs_info *file,
     const Gabion__S3__Annotation *annotation =
         arena_unpack(&arena, &gabion__s3__annotation__descriptor,
                      file->annotation.data, file->annotation.size);
-    bool has = annotation != NULL && annotation->object != NULL &&
+    bool has = annotation != nullptr && annotation->object != nullptr &&
                record_is_intact(annotation->object, file->content_version);
 
     *ret_origin = (struct record_bytes){ file->ino, file->content_version };
@@ -95,7 +95,7 @@ int fs_versions_check_write(struct client *client,
     struct fs_info entry;
     int rc;
 
-    if (inode == NULL) {
+    if (inode == nullptr) {
         return 0;
     }
     origin = inode_name_origin(inode);

@@ -18,7 +18,7 @@ bool fs_versions_is_reserved_name(const char *name)
 bool fs_versions_may_be_bucket(struct client *client, uint64_t ino)
 {
     struct inode *inode = inode_find(client->inodes, ino);
-    bool may_be = inode != NULL && inode_last_attr(inode).has_annotation;
+    bool may_be = inode != nullptr && inode_last_attr(inode).has_annotation;
 
     inode_put(inode);
     return may_be;
@@ -69,7 +69,7 @@ int fs_versions_check_lookup(const struct fs_caller *caller,
         return rc == -ESRCH ? 0 : rc;
     }
     directory = key.bucket;
-    while (rc == 0 && strchr(rest, '/') != NULL) {
+    while (rc == 0 && strchr(rest, '/') != nullptr) {
         const struct fs_name next = { directory, strsep(&rest, "/") };
 
         rc = fs_whole_find_directory(client, next, &directory);

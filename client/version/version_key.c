@@ -27,11 +27,12 @@
 bool version_key_is_possible(struct client *client, uint64_t ino)
 {
     for (unsigned i = 0; i <= DEPTH_MAX && ino != FILESYSTEM_ROOT; i++) {
-        struct inode *inode = ino != 0 ? inode_find(client->inodes, ino) : NULL;
+        struct inode *inode =
+            ino != 0 ? inode_find(client->inodes, ino) : nullptr;
         bool is_top = ino == client->root;
         bool may_be;
 
-        if (inode == NULL) {
+        if (inode == nullptr) {
             return false;
         }
         may_be = inode_last_attr(inode).has_annotation ||
@@ -52,7 +53,7 @@ static enum bucket_kind decode_kind(struct fs_annotation bytes)
         &arena, &gabion__s3__annotation__descriptor, bytes.data, bytes.size);
     enum bucket_kind kind = BUCKET_NONE;
 
-    if (annotation != NULL && annotation->bucket != NULL) {
+    if (annotation != nullptr && annotation->bucket != nullptr) {
         Gabion__S3__Bucket__Versioning state = annotation->bucket->versioning;
 
         kind = state == GABION__S3__BUCKET__VERSIONING__UNVERSIONED
@@ -72,7 +73,7 @@ static int examine(struct client *client,
 {
     const inode_stamp stamp = inode_table_now(client->inodes);
     Gabion__Attr attr = { 0 };
-    struct inode *inode = NULL;
+    struct inode *inode = nullptr;
     int rc = fs_get_inode(client, directory, &inode, &attr);
 
     *ret_attr = attr;
@@ -212,7 +213,7 @@ static int find_name(struct client *client,
     uint64_t found = 0;
     int rc = 0;
 
-    if (inode != NULL) {
+    if (inode != nullptr) {
         origin = inode_name_origin(inode);
         inode_put(inode);
     }
@@ -274,14 +275,14 @@ static int find_key(struct client *client,
     enum bucket_kind kind = BUCKET_NONE;
     char path[PATH_SIZE] = "";
     size_t depth = 0;
-    int rc = find_bucket(client, confines != NULL ? confines->root : 0, key,
+    int rc = find_bucket(client, confines != nullptr ? confines->root : 0, key,
                          chain, &depth, &kind);
 
     if (rc != 0 || kind == BUCKET_UNVERSIONED) {
         return rc != 0 ? rc : -ESRCH;
     }
     if (kind == BUCKET_NONE) {
-        assert(confines != NULL);
+        assert(confines != nullptr);
         key->place = VERSION_UNSEEN;
         key->unseen_length = strlen(confines->path);
         rc = append_name(path, sizeof path, confines->path);

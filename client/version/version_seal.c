@@ -57,20 +57,20 @@ static bool has_passed(const struct version_gate *gate,
  * (A2 in gateway/access/admission.h). Returns whether the record changes. */
 static bool close_record(struct arena *arena, Gabion__S3__Object *record)
 {
-    if (record->admission == NULL && record->acl == NULL &&
+    if (record->admission == nullptr && record->acl == nullptr &&
         record->n_headers == 0) {
         return false;
     }
-    if (record->admission == NULL) {
+    if (record->admission == nullptr) {
         record->admission = ARENA_NEW(arena, Gabion__S3__Admission, 1);
         gabion__s3__admission__init(record->admission);
     }
     if ((record->admission->mode & READ_ALL) == READ_ALL &&
-        (record->acl == NULL || record->acl->n_grant == 0)) {
+        (record->acl == nullptr || record->acl->n_grant == 0)) {
         return false;
     }
     record->admission->mode |= READ_ALL;
-    if (record->acl != NULL) {
+    if (record->acl != nullptr) {
         record->acl->n_grant = 0;
         record->acl->explicit_grants = false;
     }
@@ -88,7 +88,7 @@ static int seal_record(struct client *client,
     struct fs_annotate change = { .expected = file->annotation };
     uint8_t *data;
 
-    if (annotation == NULL || annotation->object == NULL ||
+    if (annotation == nullptr || annotation->object == nullptr ||
         annotation->object->is_delete_marker ||
         !close_record(arena, annotation->object)) {
         return 0;
@@ -113,7 +113,7 @@ static int narrow(struct client *client,
     };
     struct fs_attr unused;
 
-    return narrowed.acl != NULL
+    return narrowed.acl != nullptr
                ? fs_setxattr(&root, file->ino, ACL_XATTR_ACCESS, narrowed.acl,
                              narrowed.acl_size, 0)
                : fs_setattr(&root, file->ino, &set, &unused);
@@ -135,8 +135,8 @@ static int seal_entry(struct client *client,
         const struct version_inode inode = { file.mode, file.uid, file.gid,
                                              acl.size > 0 };
 
-        rc =
-            narrow(client, &file, version_gate_pass(gate, &arena, inode, NULL));
+        rc = narrow(client, &file,
+                    version_gate_pass(gate, &arena, inode, nullptr));
     }
     free(acl.data);
     fs_info_clear(&file);
@@ -178,7 +178,7 @@ static int seal_child(void *context, const struct fs_list_entry *entry)
 
     if (S_ISDIR(entry->info.mode)) {
         return seal_all(sealing->client, sealing->gate,
-                        (struct fs_name){ entry->info.ino, NULL },
+                        (struct fs_name){ entry->info.ino, nullptr },
                         sealing->depth + 1);
     }
     for (unsigned i = 0; rc == FS_CONDITION_FAILED && i < ATTEMPTS_MAX; i++) {

@@ -78,7 +78,7 @@ static int keep_tree(const struct search *search, const struct version_key *key)
     struct level *level = malloc(sizeof *level);
     int rc;
 
-    if (level == NULL) {
+    if (level == nullptr) {
         return -ENOMEM;
     }
     *level = (struct level){ .search = search, .key = key };
@@ -191,7 +191,7 @@ int version_search_links(struct client *client,
 {
     Gabion__InodeQuery query = GABION__INODE_QUERY__INIT;
     struct links links = { .search = { client, fate, ino }, .except = except };
-    Gabion__InodeInfo *info = NULL;
+    Gabion__InodeInfo *info = nullptr;
     int rc;
 
     if (!version_key_is_possible(client, ino) && !has_s3_users(client)) {
@@ -212,6 +212,6 @@ int version_search_links(struct client *client,
         }
         rc = bytes.len > 0 ? keep_link(&links, name) : keep_unlisted(&links);
     }
-    gabion__inode_info__free_unpacked(info, NULL);
+    gabion__inode_info__free_unpacked(info, nullptr);
     return rc == -ENOENT ? 0 : rc;
 }

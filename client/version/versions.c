@@ -42,7 +42,7 @@ static int keep(struct client *client,
                 enum version_fate fate,
                 struct fs_mutex **ret_mutex)
 {
-    *ret_mutex = NULL;
+    *ret_mutex = nullptr;
     if (!subject->is_key) {
         return 0;
     }
@@ -56,14 +56,14 @@ int fs_versions_keep(struct client *client, uint64_t ino, bool is_emptied)
     const enum version_fate fate =
         is_emptied ? VERSION_REPLACED : VERSION_EDITED;
     struct inode *inode = inode_find(client->inodes, ino);
-    struct fs_mutex *mutex = NULL;
+    struct fs_mutex *mutex = nullptr;
     struct file_origin origin;
     struct subject subject;
     struct fs_name name;
     bool has_links;
     int rc;
 
-    if (inode == NULL) {
+    if (inode == nullptr) {
         return 0;
     }
     origin = inode_name_origin(inode);
@@ -86,7 +86,7 @@ int fs_versions_unlink(struct client *client,
                        const char *name,
                        bool (*removes_trees)(uint32_t thread))
 {
-    struct fs_mutex *mutex = NULL;
+    struct fs_mutex *mutex = nullptr;
     struct subject subject;
     int rc = examine(client, (struct fs_name){ parent, name }, 0, &subject);
     const enum version_fate fate =
@@ -129,7 +129,7 @@ int fs_versions_rename(const struct fs_caller *caller,
 {
     const bool exchanges = (flags & RENAME_EXCHANGE) != 0;
     struct client *client = caller->client;
-    struct fs_mutex *mutex = NULL;
+    struct fs_mutex *mutex = nullptr;
     struct subject from, to;
     int rc = examine(client, (struct fs_name){ parent, name }, 0, &from);
 

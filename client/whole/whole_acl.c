@@ -26,7 +26,7 @@ static int fetch(struct client *client,
         *ret_value = reply->value;
         reply->value = (ProtobufCBinaryData){ 0 };
     }
-    gabion__get_xattr_reply__free_unpacked(reply, NULL);
+    gabion__get_xattr_reply__free_unpacked(reply, nullptr);
     return rc;
 }
 
@@ -35,7 +35,7 @@ static int copy_acl(void *context, const Gabion__InodeInfo *info)
     ProtobufCBinaryData *copy = context;
 
     copy->data = malloc(info->annotation.len + 1);
-    if (copy->data == NULL) {
+    if (copy->data == nullptr) {
         return -ENOMEM;
     }
     copy->len = info->annotation.len;

@@ -54,7 +54,7 @@ int fs_whole_remove(struct client *client,
     }
     body.condition = &encoded;
     rc = whole_submit(client, on_name(name, 0), &op, &parent);
-    if (ret_has_siblings != NULL && parent.size > 0) {
+    if (ret_has_siblings != nullptr && parent.size > 0) {
         *ret_has_siblings = true;
     }
     return rc;
@@ -117,7 +117,7 @@ int fs_whole_remove_all(struct client *client,
                         size_t n_names)
 {
     struct removals *removals = calloc(1, sizeof *removals);
-    int rc = removals != NULL ? 0 : -ENOMEM;
+    int rc = removals != nullptr ? 0 : -ENOMEM;
 
     for (size_t done = 0; rc == 0 && done < n_names;) {
         rc =
@@ -143,7 +143,7 @@ static int remove_directory(struct client *client,
     Gabion__Remove body;
     int rc = encode_removal(name, &body, &op);
 
-    if (expected != NULL) {
+    if (expected != nullptr) {
         condition.attr_version_below = expected->attr_version + 1;
         condition.checks_annotation = true;
         condition.annotation =
@@ -152,7 +152,8 @@ static int remove_directory(struct client *client,
     op.held_open = false;
     body.directory = true;
     body.condition = &condition;
-    return rc != 0 ? rc : whole_submit(client, on_name(name, ino), &op, NULL);
+    return rc != 0 ? rc
+                   : whole_submit(client, on_name(name, ino), &op, nullptr);
 }
 
 /* The op always specifies the inode, so that the cache is invalidated for the
@@ -163,7 +164,7 @@ int fs_whole_rmdir(struct client *client,
 {
     int rc;
 
-    if (expected != NULL) {
+    if (expected != nullptr) {
         return remove_directory(client, name, expected->ino, expected);
     }
     do {
@@ -171,7 +172,7 @@ int fs_whole_rmdir(struct client *client,
 
         rc = fs_whole_lookup(client, name, &found);
         if (rc == 0) {
-            rc = remove_directory(client, name, found.ino, NULL);
+            rc = remove_directory(client, name, found.ino, nullptr);
         }
         fs_info_clear(&found);
     } while (rc == FS_CONDITION_FAILED);
@@ -235,10 +236,10 @@ int fs_whole_mkdir(struct client *client,
                  ? -E2BIG
                  : fs_check_name(name.name);
 
-    if (ret_info != NULL) {
+    if (ret_info != nullptr) {
         memset(ret_info, 0, sizeof *ret_info);
     }
-    if (rc == 0 && placement != NULL) {
+    if (rc == 0 && placement != nullptr) {
         presets.sets_policy = true;
         presets.policy = placement->policy;
         slot = placement->slot;
@@ -287,9 +288,9 @@ int fs_whole_annotate(struct client *client,
     body.expected = wire_bytes(change->expected.data, change->expected.size);
     body.annotation =
         wire_bytes(properties->annotation.data, properties->annotation.size);
-    body.set = set.valid != 0 ? &set : NULL;
+    body.set = set.valid != 0 ? &set : nullptr;
     body.keeps_ctime = change->keeps_ctime;
-    return whole_submit(client, on_inode(ino), &op, NULL);
+    return whole_submit(client, on_inode(ino), &op, nullptr);
 }
 
 /* The move comes first: a caller repeats both until the annotation has changed.
@@ -320,7 +321,7 @@ int fs_whole_make_cold(struct client *client,
     label.annotation = wire_bytes(annotation.data, annotation.size);
     label.keeps_ctime = true;
     op = session_op(&label.base);
-    return rc != 0 ? rc : whole_submit(client, on_inode(ino), &op, NULL);
+    return rc != 0 ? rc : whole_submit(client, on_inode(ino), &op, nullptr);
 }
 
 /* --------------------------------------------------------------- retention */
@@ -350,7 +351,7 @@ int fs_whole_retain(struct client *client,
     body.retention = &retention;
     body.sets_period = change->sets_period;
     body.bypasses_governance = change->bypasses_governance;
-    rc = whole_submit(client, on_inode(file->ino), &op, NULL);
+    rc = whole_submit(client, on_inode(file->ino), &op, nullptr);
     return rc == -EIDRM || rc == -ENOENT ? -ESTALE : rc;
 }
 
@@ -365,7 +366,7 @@ static int change_pin(struct client *client,
     body.ino = directory;
     body.pin = change;
     body.loose_pin = loose_pin;
-    return whole_submit(client, on_inode(directory), &op, NULL);
+    return whole_submit(client, on_inode(directory), &op, nullptr);
 }
 
 int fs_whole_pin(struct client *client, uint64_t directory)

@@ -20,8 +20,8 @@ int fs_whole_charge(struct client *client,
         .gid = growth->from == 0 ? growth->gid : QUOTA_NO_OWNER,
     };
     struct quota_charge *charge = calloc(1, sizeof *charge);
-    int rc =
-        charge != NULL ? quotas_find(client->quotas, target, charge) : -ENOMEM;
+    int rc = charge != nullptr ? quotas_find(client->quotas, target, charge)
+                               : -ENOMEM;
 
     if (rc == 0) {
         rc = quota_charge_begin(charge,
@@ -37,7 +37,7 @@ int fs_whole_charge(struct client *client,
 
 void fs_whole_end_charge(struct quota_charge *charge)
 {
-    if (charge != NULL) {
+    if (charge != nullptr) {
         quota_charge_end(charge);
         free(charge);
     }

@@ -34,7 +34,7 @@ static int copy_from(struct fs_draft *draft,
         return -EINVAL;
     }
     bytes = malloc(COPY_SIZE);
-    if (bytes == NULL) {
+    if (bytes == nullptr) {
         return -ENOMEM;
     }
     fs_reader_set_end(reader, range->offset + range->length);
@@ -172,8 +172,8 @@ static int share_ranges(struct fs_draft *draft,
                         size_t *next)
 {
     struct clones *clones = calloc(1, sizeof *clones);
-    struct borrow *borrow = NULL;
-    int rc = clones != NULL ? whole_draft_stage(draft) : -ENOMEM;
+    struct borrow *borrow = nullptr;
+    int rc = clones != nullptr ? whole_draft_stage(draft) : -ENOMEM;
 
     if (rc == 0) {
         rc = file_flush(draft->file);
@@ -246,10 +246,10 @@ uint32_t fs_draft_policy(const struct fs_draft *draft)
 static int copy_draft(struct fs_draft *to, const struct fs_draft *from)
 {
     struct fs_range all = { .length = from->size };
-    struct fs_reader *reader = NULL;
+    struct fs_reader *reader = nullptr;
     int rc;
 
-    if (from->inode == NULL) {
+    if (from->inode == nullptr) {
         return from->size > 0
                    ? fs_draft_write(to, from->memory.buf->data, from->size)
                    : 0;
@@ -277,7 +277,7 @@ int fs_draft_set_policy(struct fs_draft *draft, uint32_t policy)
         return draft->error;
     }
     old = malloc(sizeof *old);
-    if (old == NULL) {
+    if (old == nullptr) {
         return -ENOMEM;
     }
     *old = *draft;

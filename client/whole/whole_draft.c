@@ -21,7 +21,7 @@ int fs_draft_new(struct client *client,
         return rc;
     }
     draft = calloc(1, sizeof *draft);
-    if (draft == NULL) {
+    if (draft == nullptr) {
         return -ENOMEM;
     }
     draft->client = client;
@@ -35,10 +35,10 @@ int fs_draft_new(struct client *client,
 
 void fs_draft_free(struct fs_draft *draft)
 {
-    if (draft == NULL) {
+    if (draft == nullptr) {
         return;
     }
-    if (draft->inode != NULL) {
+    if (draft->inode != nullptr) {
         /* A published file has no pending data. */
         file_store_discard(draft->client->files, inode_number(draft->inode));
         inode_close(draft->inode);
@@ -78,7 +78,7 @@ static int create_inode(struct fs_draft *draft)
     file_created(draft->file, &empty);
     file_set_policy(draft->file, body.policy);
     file_expect_stream(draft->file, draft->expected_size);
-    return whole_submit(draft->client, on_inode(body.ino), &op, NULL);
+    return whole_submit(draft->client, on_inode(body.ino), &op, nullptr);
 }
 
 int whole_draft_stage(struct fs_draft *draft)
@@ -86,7 +86,7 @@ int whole_draft_stage(struct fs_draft *draft)
     struct short_object *memory = &draft->memory;
     int rc;
 
-    if (draft->inode != NULL) {
+    if (draft->inode != nullptr) {
         return 0;
     }
     rc = create_inode(draft);
@@ -99,7 +99,7 @@ int whole_draft_stage(struct fs_draft *draft)
 
 static int append_bytes(struct fs_draft *draft, const void *data, size_t size)
 {
-    int rc = draft->inode == NULL
+    int rc = draft->inode == nullptr
                  ? short_object_append(&draft->memory, data, size)
                  : -ENOBUFS;
 
@@ -113,7 +113,7 @@ static int append_bytes(struct fs_draft *draft, const void *data, size_t size)
 
 void fs_draft_set_slot(struct fs_draft *draft, unsigned slot)
 {
-    assert(draft->inode == NULL && slot < METADATA_SLOTS);
+    assert(draft->inode == nullptr && slot < METADATA_SLOTS);
     draft->slot = slot;
 }
 

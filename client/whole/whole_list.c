@@ -17,7 +17,7 @@ static bool needs_query(const struct fs_list_query *query,
     if (entry->error != 0 || !whole_is_partial(entry)) {
         return false;
     }
-    if (query->needs_info == NULL) {
+    if (query->needs_info == nullptr) {
         return !S_ISDIR(entry->attr->mode);
     }
     memcpy(name, entry->name.data, entry->name.len);
@@ -55,18 +55,18 @@ static bool take_cached(struct client *client,
                         Gabion__InodeInfo *entry,
                         Gabion__InodeQuery *ret_query)
 {
-    Gabion__InodeInfo *cached = NULL;
+    Gabion__InodeInfo *cached = nullptr;
     bool is_taken;
 
     gabion__inode_query__init(ret_query);
     ret_query->ino = entry->attr->ino;
-    if (client->inspected != NULL && S_ISDIR(entry->attr->mode)) {
+    if (client->inspected != nullptr && S_ISDIR(entry->attr->mode)) {
         ret_query->name = wire_text(INSPECT_CACHE_SELF);
         cached = inspect_cache_find(client->inspected, ret_query);
     }
     ret_query->declines_lease = !ret_query->wants_lease;
-    is_taken = cached != NULL && take_result(entry, cached) == 0;
-    gabion__inode_info__free_unpacked(cached, NULL);
+    is_taken = cached != nullptr && take_result(entry, cached) == 0;
+    gabion__inode_info__free_unpacked(cached, nullptr);
     return is_taken;
 }
 
@@ -79,8 +79,9 @@ static int query_numbers(struct client *client,
     Gabion__InodeQuery *queries = calloc(n, sizeof *queries);
     Gabion__InodeInfo **results = calloc(n, sizeof(Gabion__InodeInfo *));
     Gabion__InodeInfo **queried = calloc(n, sizeof(Gabion__InodeInfo *));
-    int rc =
-        queries != NULL && results != NULL && queried != NULL ? 0 : -ENOMEM;
+    int rc = queries != nullptr && results != nullptr && queried != nullptr
+                 ? 0
+                 : -ENOMEM;
     inode_stamp stamp = inode_table_now(client->inodes);
     size_t n_queries = 0;
 
@@ -97,14 +98,14 @@ static int query_numbers(struct client *client,
         rc = meta_client_inspect_all(client->meta, queries, n_queries, results);
     }
     for (size_t i = 0; i < n_queries; i++) {
-        if (rc == 0 && results[i] != NULL) {
+        if (rc == 0 && results[i] != nullptr) {
             if (queries[i].wants_lease && results[i]->error == 0) {
                 inspect_cache_put(client->inspected, &queries[i], results[i],
                                   stamp);
             }
             rc = take_result(queried[i], results[i]);
         }
-        gabion__inode_info__free_unpacked(results[i], NULL);
+        gabion__inode_info__free_unpacked(results[i], nullptr);
     }
     free(queried);
     free(results);
@@ -130,7 +131,7 @@ static int query_alone(struct client *client,
         return rc == -ENOENT ? 0 : rc;
     }
     rc = take_result(entry, info);
-    gabion__inode_info__free_unpacked(info, NULL);
+    gabion__inode_info__free_unpacked(info, nullptr);
     return rc;
 }
 
@@ -201,7 +202,7 @@ static int copy_page(const struct client *client,
                 annotation_size(reply->entry[i], annotation_max);
     }
     ret_listing->entries = malloc(size);
-    if (ret_listing->entries == NULL) {
+    if (ret_listing->entries == nullptr) {
         return -ENOMEM;
     }
     space = (char *)&ret_listing->entries[reply->n_entry];
@@ -214,7 +215,7 @@ static int copy_page(const struct client *client,
                           space, ret_listing);
         }
     }
-    if (reply->directory != NULL) {
+    if (reply->directory != nullptr) {
         ret_listing->directory = whole_info(client, reply->directory);
         reply->directory->annotation = (ProtobufCBinaryData){ 0 };
     }
@@ -251,7 +252,7 @@ static int read_page(struct client *client,
         next[last.len] = '\0';
         request->from = wire_bytes(next, last.len + 1);
     }
-    gabion__list_by_name_reply__free_unpacked(reply, NULL);
+    gabion__list_by_name_reply__free_unpacked(reply, nullptr);
     return rc;
 }
 
@@ -259,7 +260,7 @@ static int read_page(struct client *client,
 static ProtobufCBinaryData encode_bound(const char *text)
 {
     return wire_bytes(text,
-                      text != NULL ? strnlen(text, LIST_BOUND_SIZE_MAX) : 0);
+                      text != nullptr ? strnlen(text, LIST_BOUND_SIZE_MAX) : 0);
 }
 
 static Gabion__ListByNameRequest encode_query(const struct fs_list_query *query)
@@ -298,7 +299,7 @@ void fs_whole_list_ahead(struct client *client,
                          struct fs_listing *ret_listings)
 {
     Gabion__ListByNameRequest requests[FS_LIST_AHEAD_MAX];
-    Gabion__ListByNameReply *replies[FS_LIST_AHEAD_MAX] = { NULL };
+    Gabion__ListByNameReply *replies[FS_LIST_AHEAD_MAX] = { nullptr };
     struct fs_list_query each = *query;
     int rc = leases_flush(client->leases);
 
@@ -315,7 +316,7 @@ void fs_whole_list_ahead(struct client *client,
         struct fs_listing *page = &ret_listings[i];
 
         each.directory = directories[i];
-        if (rc == 0 && replies[i] != NULL) {
+        if (rc == 0 && replies[i] != nullptr) {
             rc = complete_entries(client, &each, replies[i]);
             rc = rc != 0
                      ? rc
@@ -324,7 +325,7 @@ void fs_whole_list_ahead(struct client *client,
         if (page->n_entries == 0 && !page->is_end) {
             fs_listing_clear(page);
         }
-        gabion__list_by_name_reply__free_unpacked(replies[i], NULL);
+        gabion__list_by_name_reply__free_unpacked(replies[i], nullptr);
     }
 }
 

@@ -30,7 +30,7 @@ bool whole_is_partial(const Gabion__InodeInfo *info)
 
 static struct fs_retention decode_retention(const Gabion__Retention *from)
 {
-    if (from == NULL) {
+    if (from == nullptr) {
         return (struct fs_retention){ 0 };
     }
     return (struct fs_retention){
@@ -83,11 +83,11 @@ struct copy {
 static int copy_info(void *context, const Gabion__InodeInfo *from)
 {
     const struct copy *copy = context;
-    uint8_t *annotation = NULL;
+    uint8_t *annotation = nullptr;
 
     if (from->annotation.len > 0) {
         annotation = malloc(from->annotation.len);
-        if (annotation == NULL) {
+        if (annotation == nullptr) {
             return -ENOMEM;
         }
         memcpy(annotation, from->annotation.data, from->annotation.len);
@@ -185,7 +185,7 @@ int whole_inspect(struct client *client,
         by_number.ino = (*ret_info)->attr->ino;
         by_number.name.len = 0;
         by_number.wants_lease = false;
-        gabion__inode_info__free_unpacked(*ret_info, NULL);
+        gabion__inode_info__free_unpacked(*ret_info, nullptr);
         rc = inspect_once(client, by_number, ret_info);
         if (rc != -ENOENT) {
             return rc;
@@ -200,10 +200,10 @@ int whole_inspect_cached(struct client *client,
 {
     Gabion__InodeQuery sent = *query;
 
-    *ret_info = client->inspected != NULL && query->name.len > 0
+    *ret_info = client->inspected != nullptr && query->name.len > 0
                     ? inspect_cache_find(client->inspected, &sent)
-                    : NULL;
-    return *ret_info != NULL ? 0 : whole_inspect(client, &sent, ret_info);
+                    : nullptr;
+    return *ret_info != nullptr ? 0 : whole_inspect(client, &sent, ret_info);
 }
 
 /* Call `use` with the inode `ino` or, unless `name` is NULL, with the inode of
@@ -215,7 +215,8 @@ static int use_inode(struct client *client,
                      void *context)
 {
     Gabion__InodeQuery query = GABION__INODE_QUERY__INIT;
-    uint64_t cached = name != NULL ? cached_directory(client, ino, name) : ino;
+    uint64_t cached =
+        name != nullptr ? cached_directory(client, ino, name) : ino;
     Gabion__InodeInfo *info;
     int rc = name_cache_use_blob(client->names, NAME_BLOB_ANNOTATION, cached,
                                  use, context);
@@ -224,17 +225,18 @@ static int use_inode(struct client *client,
         return rc;
     }
     query.ino = cached != 0 ? cached : ino;
-    query.name = wire_text(cached != 0 || name == NULL ? "" : name);
+    query.name = wire_text(cached != 0 || name == nullptr ? "" : name);
     rc = whole_inspect_cached(client, &query, &info);
     if (rc != 0) {
         return rc;
     }
 
     /* A file that has just been replaced is still a valid result for a name. */
-    rc = info->attr->nlink > 0 || (name != NULL && !S_ISDIR(info->attr->mode))
-             ? use(context, info)
-             : -ENOENT;
-    gabion__inode_info__free_unpacked(info, NULL);
+    rc =
+        info->attr->nlink > 0 || (name != nullptr && !S_ISDIR(info->attr->mode))
+            ? use(context, info)
+            : -ENOENT;
+    gabion__inode_info__free_unpacked(info, nullptr);
     return rc;
 }
 
@@ -242,7 +244,7 @@ int whole_directory_attr(struct client *client,
                          uint64_t ino,
                          Gabion__Attr *ret_attr)
 {
-    int rc = use_inode(client, ino, NULL, copy_attr, ret_attr);
+    int rc = use_inode(client, ino, nullptr, copy_attr, ret_attr);
 
     return rc == 0 && !S_ISDIR(ret_attr->mode) ? -ENOTDIR : rc;
 }
@@ -252,7 +254,7 @@ int fs_whole_stat(struct client *client, uint64_t ino, struct fs_info *ret_info)
     struct copy copy = { client, ret_info };
 
     memset(ret_info, 0, sizeof *ret_info);
-    return use_inode(client, ino, NULL, copy_info, &copy);
+    return use_inode(client, ino, nullptr, copy_info, &copy);
 }
 
 int fs_whole_lookup(struct client *client,
@@ -273,7 +275,7 @@ int fs_whole_find_directory(struct client *client,
                             uint64_t *ret_ino)
 {
     Gabion__InodeQuery query = GABION__INODE_QUERY__INIT;
-    Gabion__InodeInfo *info = NULL;
+    Gabion__InodeInfo *info = nullptr;
     int rc = fs_check_name(name.name);
 
     *ret_ino = rc == 0 ? cached_directory(client, name.parent, name.name) : 0;
@@ -290,7 +292,7 @@ int fs_whole_find_directory(struct client *client,
         *ret_ino = info->attr->ino;
         rc = S_ISDIR(info->attr->mode) ? 0 : -ENOTDIR;
     }
-    gabion__inode_info__free_unpacked(info, NULL);
+    gabion__inode_info__free_unpacked(info, nullptr);
     return rc;
 }
 
@@ -322,7 +324,8 @@ int fs_whole_walk(struct client *client,
     *ret_ino = start;
     for (size_t done = 0; rc == 0 && length > 0 && done <= length;) {
         const char *slash = memchr(path + done, '/', length - done);
-        size_t size = (slash != NULL ? (size_t)(slash - path) : length) - done;
+        size_t size =
+            (slash != nullptr ? (size_t)(slash - path) : length) - done;
         char name[NAME_LENGTH_MAX + 1] = "";
 
         if (size > NAME_LENGTH_MAX) {

@@ -38,7 +38,7 @@ int fs_whole_lock(struct client *client,
     Gabion__LockFile *lock;
     int rc;
 
-    if (mutex == NULL) {
+    if (mutex == nullptr) {
         return -ENOMEM;
     }
     mutex->client = client;
@@ -69,7 +69,7 @@ void fs_whole_unlock(struct fs_mutex *mutex)
     Gabion__LockFile *lock;
     int rc;
 
-    if (mutex == NULL) {
+    if (mutex == nullptr) {
         return;
     }
     lock = &mutex->lock;
@@ -97,7 +97,7 @@ static int find_held(struct client *client,
     lock.type = FILE_LOCK_EXCLUSIVE;
     lock.first = first;
     lock.last = last;
-    rc = file_locks_find(client->locks, &lock, &found, NULL);
+    rc = file_locks_find(client->locks, &lock, &found, nullptr);
     if (rc != 0 || found.type == FILE_LOCK_NONE) {
         return rc != 0 ? rc : -ESRCH;
     }
@@ -118,7 +118,7 @@ int fs_whole_await_mutexes(struct client *client, uint64_t directory)
         rc = first < held ? find_held(client, directory, first, held - 1, &held)
                           : -ESRCH;
         if (rc == -ESRCH && held != end) {
-            struct fs_mutex *mutex = NULL;
+            struct fs_mutex *mutex = nullptr;
 
             rc = fs_whole_lock(client, directory, held, true, &mutex);
             fs_whole_unlock(mutex);

@@ -36,7 +36,7 @@ static int publication_init(struct publication *publication,
     publication->body.parent = name.parent;
     publication->body.name = wire_text(name.name);
     publication->body.condition = &publication->condition;
-    if (properties != NULL) {
+    if (properties != nullptr) {
         encoded->mode = properties->mode & ALLPERMS;
         encoded->uid = properties->uid;
         encoded->gid = properties->gid;
@@ -63,7 +63,8 @@ static int submit_with_content(const struct fs_draft *draft,
     bool is_inline = draft->size <= FILE_INLINE_MAX;
     const struct extent extent = {
         .length = draft->size,
-        .data = is_inline && draft->size > 0 ? draft->memory.buf->data : NULL,
+        .data =
+            is_inline && draft->size > 0 ? draft->memory.buf->data : nullptr,
     };
     const struct file_write write = {
         .ino = publication->body.ino,
@@ -84,10 +85,10 @@ static int submit_with_content(const struct fs_draft *draft,
 
     if (rc == 0) {
         rc = whole_submit_creation(client, publication->name, &publication->op,
-                                   body->ino, NULL);
+                                   body->ino, nullptr);
     }
     free(body->content);
-    body->content = NULL;
+    body->content = nullptr;
     return rc;
 }
 
@@ -159,7 +160,7 @@ static int publish_staged(struct fs_draft *draft,
     body->source = GABION__PUBLISH_SOURCE__PUBLISH_DRAFT;
     body->ino = inode_number(draft->inode);
     return whole_submit(draft->client, on_name(publication->name, body->ino),
-                        &publication->op, NULL);
+                        &publication->op, nullptr);
 }
 
 static struct fs_info describe(const struct fs_draft *draft,
@@ -185,8 +186,8 @@ static struct fs_info describe(const struct fs_draft *draft,
 static int publish_draft(struct fs_draft *draft,
                          struct publication *publication)
 {
-    int rc = draft->inode != NULL ? publish_staged(draft, publication)
-                                  : publish_new(draft, publication);
+    int rc = draft->inode != nullptr ? publish_staged(draft, publication)
+                                     : publish_new(draft, publication);
 
     draft->is_complete = true;
 
@@ -219,7 +220,7 @@ int fs_draft_publish(struct fs_draft *draft,
         rc = draft->error != 0 ? draft->error
                                : publish_draft(draft, &publication);
     }
-    if (ret_info != NULL) {
+    if (ret_info != nullptr) {
         *ret_info =
             rc == 0 ? describe(draft, &publication) : (struct fs_info){ 0 };
     }
@@ -242,7 +243,7 @@ static int link_file(struct client *client,
                      bool arrives)
 {
     struct publication publication;
-    int rc = publication_init(&publication, name, condition, NULL);
+    int rc = publication_init(&publication, name, condition, nullptr);
 
     if (rc != 0 || ino_realm(source->ino) != ino_realm(name.parent)) {
         return rc != 0 ? rc : -EXDEV;
@@ -251,8 +252,8 @@ static int link_file(struct client *client,
     publication.body.ino = source->ino;
     publication.body.arrives = arrives;
     publication.body.content_version = source->content_version;
-    rc =
-        whole_submit(client, on_name(name, source->ino), &publication.op, NULL);
+    rc = whole_submit(client, on_name(name, source->ino), &publication.op,
+                      nullptr);
     if (rc == -EEXIST) { /* the name refers to the source already */
         return holds_for(condition, source) ? 0 : FS_CONDITION_FAILED;
     }

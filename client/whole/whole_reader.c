@@ -36,10 +36,10 @@ static int take_page(struct fs_reader *reader,
     Gabion__GetLayoutReply *page = info->layout;
     int rc;
 
-    if (page == NULL) {
+    if (page == nullptr) {
         return -EPROTO; /* no longer a regular file */
     }
-    info->layout = NULL;
+    info->layout = nullptr;
     extent_map_clear(&reader->cursor.layout.extents);
     reader->cursor.layout.end = 0;
     reader->page_start = offset;
@@ -70,7 +70,7 @@ static int fetch_page(struct fs_reader *reader, uint64_t offset)
     rc = info->content_version == reader->info.content_version
              ? take_page(reader, info, offset)
              : -ESTALE;
-    gabion__inode_info__free_unpacked(info, NULL);
+    gabion__inode_info__free_unpacked(info, nullptr);
     return rc;
 }
 
@@ -85,8 +85,8 @@ static int make_reader(struct client *client,
     struct fs_reader *reader = calloc(1, sizeof *reader);
     int rc = 0;
 
-    if (reader == NULL) {
-        gabion__inode_info__free_unpacked(info, NULL);
+    if (reader == nullptr) {
+        gabion__inode_info__free_unpacked(info, nullptr);
         return -ENOMEM;
     }
     reader->client = client;
@@ -95,16 +95,16 @@ static int make_reader(struct client *client,
     reader->cursor.end = reader->info.size;
     if (S_ISREG(reader->info.mode)) {
         const Gabion__GetLayoutReply *page = info->layout;
-        bool has_all = page != NULL && query->offset == 0 && page->end &&
+        bool has_all = page != nullptr && query->offset == 0 && page->end &&
                        page->n_object == 0;
 
         rc = take_page(reader, info, query->offset);
         if (rc == 0 && !has_all) {
-            rc = inode_hold(client->inodes, reader->info.ino, NULL,
+            rc = inode_hold(client->inodes, reader->info.ino, nullptr,
                             &reader->inode);
         }
     }
-    gabion__inode_info__free_unpacked(info, NULL);
+    gabion__inode_info__free_unpacked(info, nullptr);
     if (rc != 0) {
         fs_reader_close(reader);
         return rc;
@@ -142,11 +142,11 @@ int whole_reader_open(struct client *client,
     /* The query is repeated if the file has more extents than usual, since it
      * may change before a second page. Or it may have lost its name between the
      * reply and the hold, and a heartbeat may have released it. */
-    if (reader->inode != NULL &&
+    if (reader->inode != nullptr &&
         reader->cursor.layout.n_extents < LAYOUT_PAGE_SHORT &&
         reader->cursor.layout.end - expected.offset < expected.length) {
         query.n_extents = LAYOUT_PAGE_SHORT;
-    } else if (reader->inode == NULL ||
+    } else if (reader->inode == nullptr ||
                inode_info(reader->inode).may_open_orphan) {
         *ret_reader = reader;
         return 0;
@@ -173,10 +173,10 @@ int fs_reader_open(struct client *client,
 
 void fs_reader_close(struct fs_reader *reader)
 {
-    if (reader == NULL) {
+    if (reader == nullptr) {
         return;
     }
-    if (reader->inode != NULL) {
+    if (reader->inode != nullptr) {
         inode_close(reader->inode);
     }
     layout_cursor_close(reader->client->files, &reader->cursor);
@@ -248,7 +248,7 @@ int fs_reader_read(struct fs_reader *reader,
         !bounds_contain(reader->info.size, offset, size)) {
         return -EINVAL;
     }
-    if (reader->inode != NULL) {
+    if (reader->inode != nullptr) {
         Gabion__Attr attr = GABION__ATTR__INIT;
 
         attr.policy = reader->info.policy;

@@ -12,7 +12,7 @@ static int has_trash_rule(struct client *client,
                           uint64_t directory,
                           bool *ret_has)
 {
-    Gabion__ReadTrashReply *reply = NULL;
+    Gabion__ReadTrashReply *reply = nullptr;
     int rc = CALL_READ_TRASH(meta_to_inode(client->meta, directory), &reply,
                              .directory = directory);
 
@@ -21,7 +21,7 @@ static int has_trash_rule(struct client *client,
             *ret_has = reply->rule[i]->is_set;
         }
     }
-    gabion__read_trash_reply__free_unpacked(reply, NULL);
+    gabion__read_trash_reply__free_unpacked(reply, nullptr);
     return rc;
 }
 
@@ -29,14 +29,14 @@ static int has_schedule(struct client *client,
                         uint64_t directory,
                         bool *ret_has)
 {
-    Gabion__ListSnapshotsReply *reply = NULL;
+    Gabion__ListSnapshotsReply *reply = nullptr;
     int rc =
         CALL_LIST_SNAPSHOTS(meta_to_shard(client->meta, 0), &reply,
                             .lists_schedules = true, .after = directory - 1);
 
     *ret_has = rc == 0 && reply->n_schedule > 0 &&
                reply->schedule[0]->directory == directory;
-    gabion__list_snapshots_reply__free_unpacked(reply, NULL);
+    gabion__list_snapshots_reply__free_unpacked(reply, nullptr);
     return rc;
 }
 

@@ -43,7 +43,7 @@ static int keep_annotation(void *context, const Gabion__InodeInfo *from)
         to->len = from->annotation.len;
         to->data = malloc(to->len + 1);
     }
-    if (to->data != NULL) {
+    if (to->data != nullptr) {
         memcpy(to->data, from->annotation.data, to->len);
     }
     return 0;
@@ -54,13 +54,13 @@ static struct leased_directory find_leased(struct client *client,
 {
     struct leased_directory directory = { .client = client };
 
-    if (client->inspected != NULL &&
+    if (client->inspected != nullptr &&
         op->body_case == GABION__OP__BODY_PUBLISH) {
         directory.stamp = inode_table_now(client->inodes);
         if (name_cache_use_blob(client->names, NAME_BLOB_ANNOTATION,
                                 op->publish->parent, keep_annotation,
                                 &directory) != 0) {
-            assert(directory.annotation.data == NULL);
+            assert(directory.annotation.data == nullptr);
         }
     }
     return directory;
@@ -74,7 +74,7 @@ static void cache_leased(const struct leased_directory *directory,
     Gabion__InodeInfo info = GABION__INODE_INFO__INIT;
     Gabion__Attr attr;
 
-    if (directory->annotation.data == NULL || found == NULL) {
+    if (directory->annotation.data == nullptr || found == nullptr) {
         return;
     }
     attr = attr_copy(found);
@@ -108,7 +108,7 @@ static int submit(struct client *client,
     if (rc == 0) {
         bool may_remove =
             effect.parent != 0 && op->body_case != GABION__OP__BODY_PUBLISH;
-        const char *self = may_remove ? INSPECT_CACHE_SELF : NULL;
+        const char *self = may_remove ? INSPECT_CACHE_SELF : nullptr;
 
         inspect_cache_begin_change(client->inspected, effect.parent, self);
         inspect_cache_begin_change(client->inspected, effect.parent,
@@ -140,8 +140,8 @@ int whole_submit(struct client *client,
         cache_leased(&directory, session_result_attr(&result, effect.parent));
     }
     free(directory.annotation.data);
-    found = attr != NULL ? session_result_attr(&result, attr->ino) : NULL;
-    if (found != NULL) {
+    found = attr != nullptr ? session_result_attr(&result, attr->ino) : nullptr;
+    if (found != nullptr) {
         *attr = *found;
     }
     session_result_clear(&result);
@@ -159,7 +159,7 @@ int whole_submit_creation(struct client *client,
     Gabion__Attr attr = { .ino = created };
     const Gabion__InodeInfo info = { .attr = &attr };
     struct inode *inode;
-    int rc = inode_hold(client->inodes, created, NULL, &inode);
+    int rc = inode_hold(client->inodes, created, nullptr, &inode);
 
     if (rc != 0) {
         return rc;
@@ -167,11 +167,11 @@ int whole_submit_creation(struct client *client,
     rc = whole_submit(client, on_name(name, 0), op, &attr);
 
     /* A result omits the attributes of a directory in another shard. */
-    if (rc == 0 && ret_info != NULL && whole_is_partial(&info) &&
+    if (rc == 0 && ret_info != nullptr && whole_is_partial(&info) &&
         meta_client_get_attr(client->meta, created, &attr) != 0) {
         rc = -EIO;
     }
-    if (rc == 0 && ret_info != NULL) {
+    if (rc == 0 && ret_info != nullptr) {
         *ret_info = whole_info(client, &info);
     }
     inode_close(inode);
@@ -219,7 +219,7 @@ int whole_batch_submit(struct client *client,
 
     *first = session_op(&nothing.base);
     rc = submit(client, effect, first, batch->n_ops, &batch->result);
-    first->give_leases = NULL;
+    first->give_leases = nullptr;
     batch->n_ops = rc == 0 ? batch->result.reply->n_result - 1 : 0;
     for (size_t i = 1; i <= batch->n_ops; i++) {
         if (batch->result.reply->result[i]->error == ERR_SLOT_MOVED) {

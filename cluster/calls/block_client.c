@@ -99,12 +99,12 @@ static int get_node_locked(struct block_client *client,
     if (rc != 0) {
         return rc;
     }
-    while (node != NULL && node->peer != peer) {
+    while (node != nullptr && node->peer != peer) {
         node = node->next;
     }
-    if (node == NULL) {
+    if (node == nullptr) {
         node = calloc(1, sizeof *node);
-        if (node == NULL) {
+        if (node == nullptr) {
             return -ENOMEM;
         }
         node->peer = peer;
@@ -123,12 +123,13 @@ static struct block_node *find_node(struct block_client *client, uint32_t id)
 
     LOCK_GUARD(&client->lock);
     listed = cluster_map_node(client->map, id);
-    if (listed == NULL) {
-        return NULL;
+    if (listed == nullptr) {
+        return nullptr;
     }
     node = &client->nodes[listed - client->map->nodes];
-    return *node != NULL || get_node_locked(client, listed, node) == 0 ? *node
-                                                                       : NULL;
+    return *node != nullptr || get_node_locked(client, listed, node) == 0
+               ? *node
+               : nullptr;
 }
 
 static bool is_silent(const struct block_node *node)
@@ -300,10 +301,10 @@ static int take_get(struct block_op *op, struct rpc_call *call)
         return -EPROTO;
     }
     op->result_block_size = reply->block_length;
-    if (size == op->length && op->slices != NULL && op->n_more == 0 &&
+    if (size == op->length && op->slices != nullptr && op->n_more == 0 &&
         rpc_call_take_payload(call, BLOCK_SLICES_MAX, op->slices)) {
         if (!slices_verify(op->slices, reply->checksum)) {
-            call->reply = NULL;
+            call->reply = nullptr;
             slices_close(op->slices);
             return -EBADMSG;
         }
@@ -317,7 +318,7 @@ static int take_get(struct block_op *op, struct rpc_call *call)
     }
     /* The last unit is wanted in part only, but checked as a whole. */
     bounce = malloc(size);
-    if (bounce == NULL) {
+    if (bounce == nullptr) {
         return -ENOMEM;
     }
     rc = copy_and_verify(call, reply, bounce, size);
@@ -360,10 +361,10 @@ static void take_more(const struct block_op *op,
         struct block_op *other = op->more[i];
 
         other->result_length = 0;
-        if (reply != NULL && reply->n_more == op->n_more) {
+        if (reply != nullptr && reply->n_more == op->n_more) {
             other->rc = take_range(other, reply->more[i]);
         } else {
-            other->rc = reply != NULL ? -EPROTO : op->rc;
+            other->rc = reply != nullptr ? -EPROTO : op->rc;
         }
     }
 }
@@ -372,7 +373,7 @@ static void report_if_damaged(const struct block_node *node,
                               const struct block_op *op)
 {
     if (op->type == BLOCK_GET && (op->rc == -EBADMSG || op->rc == -EIO) &&
-        node->client->reports != NULL) {
+        node->client->reports != nullptr) {
         damage_reports_add(node->client->reports, node->peer, &op->key);
     }
 }
@@ -394,14 +395,14 @@ static void transfer_done(struct rpc_call *call)
     } else {
         op->rc = take_sync(op, call->reply);
     }
-    take_more(op, call->rc == 0 ? (const void *)call->reply : NULL);
+    take_more(op, call->rc == 0 ? (const void *)call->reply : nullptr);
     report_if_damaged(transfer->node, op);
     for (size_t i = 0; i < op->n_more; i++) {
         report_if_damaged(transfer->node, op->more[i]);
     }
     rpc_call_clear(call);
     free(transfer);
-    op->impl = NULL;
+    op->impl = nullptr;
     op->done(op);
 }
 
@@ -516,7 +517,7 @@ static void start_room(struct block_queue *queue, struct transfer *transfer)
 static void fail_later(struct block_queue *queue, struct block_op *op, int rc)
 {
     op->rc = rc;
-    take_more(op, NULL);
+    take_more(op, nullptr);
     op->impl = queue->failed;
     queue->failed = op;
 }
@@ -531,12 +532,12 @@ static void client_start(struct block_io *io,
     op->rc = 0;
     op->result_length = 0;
     op->result_instance = 0;
-    if (node == NULL) {
+    if (node == nullptr) {
         fail_later(queue, op, -EHOSTUNREACH);
         return;
     }
     transfer = calloc(1, sizeof *transfer);
-    if (transfer == NULL) {
+    if (transfer == nullptr) {
         fail_later(queue, op, -ENOMEM);
         return;
     }
@@ -570,11 +571,11 @@ static int client_wait(struct block_io *io,
     struct block_op *op = queue->failed;
 
     (void)io;
-    if (op == NULL) {
+    if (op == nullptr) {
         return rpc_queue_wait(queue->rpc, deadline_ms);
     }
     queue->failed = op->impl;
-    op->impl = NULL;
+    op->impl = nullptr;
     op->done(op);
     return 0;
 }
@@ -593,7 +594,7 @@ static bool client_is_up(struct block_io *io, uint32_t node)
 {
     const struct block_node *found = find_node(client_of(io), node);
 
-    return found != NULL && rpc_peer_is_up(found->peer) && !is_silent(found);
+    return found != nullptr && rpc_peer_is_up(found->peer) && !is_silent(found);
 }
 
 static bool client_is_slow(struct block_io *io, uint32_t node)
@@ -612,7 +613,7 @@ static void release_queue(void *value)
     struct block_queue *queue = value;
     struct block_client *client = queue->client;
 
-    assert(queue->failed == NULL);
+    assert(queue->failed == nullptr);
     (void)pthread_mutex_lock(&client->lock);
     LIST_REMOVE(queue, link);
     (void)pthread_mutex_unlock(&client->lock);
@@ -623,14 +624,14 @@ static struct block_queue *make_queue(struct block_client *client)
 {
     struct block_queue *queue = calloc(1, sizeof *queue);
 
-    if (queue == NULL) {
-        return NULL;
+    if (queue == nullptr) {
+        return nullptr;
     }
     queue->client = client;
     queue->rpc = rpc_client_thread_queue(client->rpc);
-    if (queue->rpc == NULL || job_local_set(&client->key, queue) != 0) {
+    if (queue->rpc == nullptr || job_local_set(&client->key, queue) != 0) {
         free(queue);
-        return NULL;
+        return nullptr;
     }
     LOCK_GUARD(&client->lock);
     LIST_INSERT_HEAD(&client->queues, queue, link);
@@ -642,7 +643,7 @@ static struct block_queue *client_queue(struct block_io *io)
     struct block_client *client = client_of(io);
     struct block_queue *queue = job_local_get(&client->key);
 
-    return queue != NULL ? queue : make_queue(client);
+    return queue != nullptr ? queue : make_queue(client);
 }
 
 static int set_map_locked(struct block_client *client, struct cluster_map *map)
@@ -650,7 +651,7 @@ static int set_map_locked(struct block_client *client, struct cluster_map *map)
     struct block_node **nodes =
         calloc(map->n_nodes, sizeof(struct block_node *));
     size_t n = map->n_nodes <= TOPOLOGY_SMALL_MAX ? map->n_nodes : 0;
-    int rc = nodes != NULL ? 0 : -ENOMEM;
+    int rc = nodes != nullptr ? 0 : -ENOMEM;
 
     for (size_t i = 0; i < n && rc == 0; i++) {
         rc = get_node_locked(client, &map->nodes[i], &nodes[i]);
@@ -679,7 +680,7 @@ int block_client_new(struct rpc_client *rpc,
     struct block_client *client = calloc(1, sizeof *client);
     int rc;
 
-    if (client == NULL) {
+    if (client == nullptr) {
         return -ENOMEM;
     }
     client->io.start = client_start;
@@ -695,7 +696,7 @@ int block_client_new(struct rpc_client *rpc,
         free(client);
         return -ENOMEM;
     }
-    (void)pthread_mutex_init(&client->lock, NULL);
+    (void)pthread_mutex_init(&client->lock, nullptr);
     rc = block_client_set_map(client, map);
     if (rc == 0) {
         rc = damage_reports_new(rpc, map->id, &client->reports);
@@ -727,22 +728,22 @@ void block_client_set_background(struct block_client *client)
 void block_client_disable_reports(struct block_client *client)
 {
     damage_reports_free(client->reports);
-    client->reports = NULL;
+    client->reports = nullptr;
 }
 
 void block_client_free(struct block_client *client)
 {
-    if (client == NULL) {
+    if (client == nullptr) {
         return;
     }
     damage_reports_free(client->reports);
     job_local_close(&client->key);
     for (struct block_queue *queue = LIST_FIRST(&client->queues), *next;
-         queue != NULL; queue = next) {
+         queue != nullptr; queue = next) {
         next = LIST_NEXT(queue, link);
         free(queue);
     }
-    while (client->all != NULL) {
+    while (client->all != nullptr) {
         struct block_node *node = client->all;
 
         client->all = node->next;

@@ -33,8 +33,8 @@ int cluster_client_new(const char *path,
                        struct rpc_client **ret_rpc,
                        struct errmsg *msg)
 {
-    struct identity *identity = NULL;
-    int rc = path != NULL ? identity_load(path, &identity, msg) : 0;
+    struct identity *identity = nullptr;
+    int rc = path != nullptr ? identity_load(path, &identity, msg) : 0;
 
     if (rc == 0) {
         rc = rpc_client_new(true, ret_rpc);
@@ -62,7 +62,7 @@ static int decode_reply(const Gabion__GetMapReply *reply,
                    reply->detail[0] != '\0' ? reply->detail : err_text(rc));
         return rc;
     }
-    if (reply->map == NULL) {
+    if (reply->map == nullptr) {
         errmsg_set(msg, "%s replied without a cluster map", seed);
         return -EINVAL;
     }
@@ -122,8 +122,8 @@ static void describe_failure(const struct cluster_query *query,
 
 static const char *seed_at(const struct cluster_query *query, size_t index)
 {
-    return query->nodes != NULL ? query->nodes[index].address
-                                : query->seeds[index];
+    return query->nodes != nullptr ? query->nodes[index].address
+                                   : query->seeds[index];
 }
 
 static int find_peer(struct rpc_client *rpc,
@@ -134,7 +134,7 @@ static int find_peer(struct rpc_client *rpc,
 {
     const char *seed = seed_at(query, index);
     uint32_t node =
-        query->nodes != NULL ? query->nodes[index].id : RPC_ANY_NODE;
+        query->nodes != nullptr ? query->nodes[index].id : RPC_ANY_NODE;
     int rc = rpc_client_node(rpc, node, seed, ret_peer);
 
     if (rc == -EPERM) {
@@ -164,7 +164,8 @@ struct batch {
 static void on_finished(struct rpc_call *call)
 {
     const Gabion__GetMapReply *reply = (const Gabion__GetMapReply *)call->reply;
-    bool has_map = call->rc == 0 && reply->error == 0 && reply->map != NULL &&
+    bool has_map = call->rc == 0 && reply->error == 0 &&
+                   reply->map != nullptr &&
                    reply->map->feature_level >= FEATURE_LEVEL_FLOOR;
     struct batch *batch = call->context;
 
@@ -196,7 +197,7 @@ static int run_batch(struct rpc_client *rpc,
         .done = on_finished,
         .context = batch,
     };
-    int rc = queue != NULL ? 0 : -ENOMEM;
+    int rc = queue != nullptr ? 0 : -ENOMEM;
 
     assert(n > 0 && n <= BATCH_MAX && batch->first + n <= query->n_seeds);
     batch->n = batch->n_finished = 0;
@@ -204,7 +205,7 @@ static int run_batch(struct rpc_client *rpc,
         struct rpc_peer *peer;
 
         rc = find_peer(rpc, query, batch->first + batch->n, &peer,
-                       batch->n == 0 ? msg : NULL);
+                       batch->n == 0 ? msg : nullptr);
         if (rc == 0) {
             batch->calls[batch->n] = call;
             rpc_call_start(queue, peer, &batch->calls[batch->n++]);
@@ -302,11 +303,11 @@ int cluster_client_get_newer(struct rpc_client *rpc,
 
     assert(known > 0);
     if (rc == 0) {
-        rc = reply->map != NULL && reply->map->id == cluster &&
+        rc = reply->map != nullptr && reply->map->id == cluster &&
                      reply->map->version > known
-                 ? cluster_map_decode(reply->map, ret_map, NULL)
+                 ? cluster_map_decode(reply->map, ret_map, nullptr)
                  : -EALREADY;
     }
-    gabion__get_map_reply__free_unpacked(reply, NULL);
+    gabion__get_map_reply__free_unpacked(reply, nullptr);
     return rc;
 }

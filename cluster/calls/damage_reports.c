@@ -160,12 +160,12 @@ int damage_reports_new(struct rpc_client *rpc,
 {
     struct damage_reports *reports = calloc(1, sizeof *reports);
 
-    if (reports == NULL) {
+    if (reports == nullptr) {
         return -ENOMEM;
     }
     reports->rpc = rpc;
     reports->cluster = cluster;
-    (void)pthread_mutex_init(&reports->lock, NULL);
+    (void)pthread_mutex_init(&reports->lock, nullptr);
     *ret_reports = reports;
     return 0;
 }
@@ -174,7 +174,7 @@ void damage_reports_free(struct damage_reports *reports)
 {
     int64_t end_ms;
 
-    if (reports == NULL) {
+    if (reports == nullptr) {
         return;
     }
     worker_stop(&reports->worker);

@@ -33,7 +33,7 @@ int hold_client_change(struct rpc_client *rpc,
         call.shard = shard;
         call.deadline_ms =
             clock_mono_ms() + (first_rc == 0 ? TIMEOUT_MS : SHORT_TIMEOUT_MS);
-        rc = CALL_HOLD(to_leader(&call), NULL, .change = change);
+        rc = CALL_HOLD(to_leader(&call), nullptr, .change = change);
         if (rc != 0 && first_rc == 0) {
             errmsg_set(msg, "shard %" PRIu32 ": %s", shard, describe(rc));
             first_rc = rc;

@@ -14,7 +14,8 @@ int join_address(const char *address, char **ret_address)
     const char *colon = strrchr(address, ':');
     uint64_t port;
 
-    if (colon == NULL || config_parse_uint(colon + 1, 0, UINT16_MAX, &port)) {
+    if (colon == nullptr ||
+        config_parse_uint(colon + 1, 0, UINT16_MAX, &port)) {
         return -EINVAL;
     }
     port = port <= UINT16_MAX - PORT_STEP ? port + PORT_STEP : port - PORT_STEP;

@@ -30,20 +30,21 @@ static int ask(struct rpc_client *rpc,
     if (!call.has_replied) {
         errmsg_set(msg, "%s: %s", address, call.why.text);
     } else if (rc != 0) {
-        bool is_unchecked = ret_key == NULL && rc != -ENOKEY; /* its key file */
+        bool is_unchecked =
+            ret_key == nullptr && rc != -ENOKEY; /* its key file */
 
         errmsg_set(msg, "%s", call.why.text);
         if (rc != -EKEYREJECTED) {
             rc = rc == -EAGAIN || is_unchecked ? -EAGAIN : -ENOKEY;
         }
-    } else if (ret_key != NULL && reply->key.len != CIPHER_KEY_SIZE) {
+    } else if (ret_key != nullptr && reply->key.len != CIPHER_KEY_SIZE) {
         errmsg_set(msg, "%s: %s", address, err_text(EPROTO));
         rc = -ENOKEY;
-    } else if (ret_key != NULL) {
+    } else if (ret_key != nullptr) {
         memcpy(ret_key->bytes, reply->key.data, CIPHER_KEY_SIZE);
         explicit_bzero(reply->key.data, CIPHER_KEY_SIZE);
     }
-    gabion__get_key_reply__free_unpacked(reply, NULL);
+    gabion__get_key_reply__free_unpacked(reply, nullptr);
     return rc;
 }
 
@@ -108,7 +109,7 @@ int key_client_confirm(struct rpc_client *rpc,
     return ask(rpc, node, address,
                &GET_KEY_REQUEST(.cluster = cluster, .number = key->number,
                                 .check = key->check),
-               NULL, &msg);
+               nullptr, &msg);
 }
 
 /* No key has number 0. Release 0.6.0 therefore replies with ENOKEY. */
@@ -118,8 +119,9 @@ int key_client_check_unexposed(struct rpc_client *rpc,
                                uint64_t cluster,
                                struct errmsg *msg)
 {
-    int rc = ask(rpc, node, address,
-                 &GET_KEY_REQUEST(.cluster = cluster, .check = 1), NULL, msg);
+    int rc =
+        ask(rpc, node, address,
+            &GET_KEY_REQUEST(.cluster = cluster, .check = 1), nullptr, msg);
 
     return rc == -ENOKEY ? 0 : rc;
 }

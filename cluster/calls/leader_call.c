@@ -92,7 +92,7 @@ static size_t offset_of(const ProtobufCMessage *message, const char *name)
         protobuf_c_message_descriptor_get_field_by_name(message->descriptor,
                                                         name);
 
-    assert(found != NULL);
+    assert(found != nullptr);
     return found->offset;
 }
 
@@ -124,7 +124,7 @@ int leader_call_error(const ProtobufCMessage *reply, const char **ret_detail)
 {
     int32_t error = *(const int32_t *)field(reply, "error");
 
-    if (ret_detail != NULL) {
+    if (ret_detail != nullptr) {
         *ret_detail = *(char *const *)field(reply, "detail");
     }
     return error >= 0 && error < 4096 ? error : EPROTO;
@@ -136,7 +136,7 @@ int leader_call_error(const ProtobufCMessage *reply, const char **ret_detail)
 static void finish(struct search *search, int rc, ProtobufCMessage *reply)
 {
     assert(search->state != SEARCH_OVER && rc != -EREMCHG);
-    protobuf_c_message_free_unpacked(search->result->reply, NULL);
+    protobuf_c_message_free_unpacked(search->result->reply, nullptr);
     search->result->rc = rc;
     search->result->reply = reply;
     search->state = SEARCH_OVER;
@@ -144,7 +144,7 @@ static void finish(struct search *search, int rc, ProtobufCMessage *reply)
 
 static bool should_abort(const struct run *run)
 {
-    return run->call.should_abort != NULL &&
+    return run->call.should_abort != nullptr &&
            run->call.should_abort(run->call.context);
 }
 
@@ -153,7 +153,7 @@ static int64_t rest_ms(const struct run *run,
                        const struct search *search,
                        bool follows_hint)
 {
-    if (run->round != NULL) {
+    if (run->round != nullptr) {
         return search->n_failed > 2 ? ROUND_REST_MS : 0;
     }
     return follows_hint && search->n_hints <= PROMPT_HINTS ? 0 : REST_MS;
@@ -168,9 +168,9 @@ static void try_next(const struct run *run,
 {
     assert(rc < 0 && (hint == 0 || rc == -EREMCHG));
     if (rc == -EACCES || rc == -ENOMEM) {
-        finish(search, rc, NULL);
+        finish(search, rc, nullptr);
     } else if (run->is_aborted || clock_mono_ms() >= run->call.deadline_ms) {
-        finish(search, run->is_aborted ? -ECANCELED : -EHOSTUNREACH, NULL);
+        finish(search, run->is_aborted ? -ECANCELED : -EHOSTUNREACH, nullptr);
     } else {
         bool follows_hint = leader_search_advance(
             &search->order, &run->call.map->shards[search->shard], hint);
@@ -195,15 +195,15 @@ static void prepare(const struct run *run, struct search *search)
                               .deadline_ms =
                                   clock_mono_ms() + (run->call.attempt_ms
                                                      << search->n_doublings) };
-    if (round != NULL && round->request != NULL) {
+    if (round != nullptr && round->request != nullptr) {
         leader_call_address(round->request, run->call.map, search->shard);
-    } else if (round != NULL) {
+    } else if (round != nullptr) {
         rpc->request = round->prepare(round->context, search->shard);
-        search->state = rpc->request != NULL ? SEARCH_RESTING : SEARCH_OVER;
+        search->state = rpc->request != nullptr ? SEARCH_RESTING : SEARCH_OVER;
     } else if (clock_mono_ms() >= run->call.deadline_ms) {
-        finish(search, -EHOSTUNREACH, NULL);
+        finish(search, -EHOSTUNREACH, nullptr);
     } else if (should_abort(run)) {
-        finish(search, -ECANCELED, NULL);
+        finish(search, -ECANCELED, nullptr);
     } else {
         rpc->deadline_ms = MIN(rpc->deadline_ms, run->call.deadline_ms);
     }
@@ -213,10 +213,10 @@ static void start(const struct run *run, struct search *search)
 {
     const struct cluster_map *map = run->call.map;
     const struct cluster_node *node;
-    struct rpc_peer *peer = NULL;
+    struct rpc_peer *peer = nullptr;
     int rc = -EHOSTUNREACH;
 
-    assert(search->state == SEARCH_RESTING && search->rpc.reply == NULL);
+    assert(search->state == SEARCH_RESTING && search->rpc.reply == nullptr);
     prepare(run, search);
     search->order.node = search->result->node;
     search->result->node =
@@ -226,9 +226,9 @@ static void start(const struct run *run, struct search *search)
     }
     assert(search->rpc.request->descriptor == run->call.method->request_type);
     node = cluster_map_node(map, search->result->node);
-    if (run->queue == NULL) {
+    if (run->queue == nullptr) {
         rc = -ENOMEM;
-    } else if (node != NULL) {
+    } else if (node != nullptr) {
         rc = rpc_client_node(run->call.rpc, node->id, node->address, &peer);
     }
     if (rc != 0) {
@@ -242,16 +242,16 @@ static void start(const struct run *run, struct search *search)
 static void take_reply(const struct run *run, struct search *search)
 {
     struct rpc_call *rpc = &search->rpc;
-    int rc = rpc->rc != 0 ? rpc->rc : -leader_call_error(rpc->reply, NULL);
+    int rc = rpc->rc != 0 ? rpc->rc : -leader_call_error(rpc->reply, nullptr);
     /* The replies of a round that does not search may have no `leader`. */
     bool has_hint =
-        rpc->rc == 0 && (run->round == NULL || run->round->search_ms > 0);
+        rpc->rc == 0 && (run->round == nullptr || run->round->search_ms > 0);
 
     assert(search->state == SEARCH_CALLING && rpc->is_finished);
     if (rpc->rc == 0 && rc != -EREMCHG) {
         finish(search, rc, rpc_call_take_reply(rpc));
     } else {
-        if (rc == -ETIMEDOUT && run->round == NULL) {
+        if (rc == -ETIMEDOUT && run->round == nullptr) {
             search->n_doublings = MIN(search->n_doublings + 1, DOUBLINGS_MAX);
         }
         try_next(run, search, rc, has_hint ? leader_call_hint(rpc->reply) : 0);
@@ -275,7 +275,7 @@ static bool advance(const struct run *run, struct search *search)
 
 static void run_searches(struct run *run, struct search *searches, size_t n)
 {
-    assert(run->round != NULL || n == 1);
+    assert(run->round != nullptr || n == 1);
     run->queue = rpc_client_thread_queue(run->call.rpc);
     for (;;) {
         bool goes_on = false;
@@ -286,8 +286,8 @@ static void run_searches(struct run *run, struct search *searches, size_t n)
         if (!goes_on) {
             return;
         }
-        assert(run->queue != NULL); /* or start() has ended all searches */
-        if (run->round == NULL) {
+        assert(run->queue != nullptr); /* or start() has ended all searches */
+        if (run->round == nullptr) {
             bool rests = searches->state == SEARCH_RESTING;
 
             (void)rpc_queue_wait(run->queue,
@@ -313,12 +313,12 @@ int leader_call_run(const struct leader_call *call,
     }
     run.call.attempt_ms = call->attempt_ms != 0 ? call->attempt_ms : ATTEMPT_MS;
     run_searches(&run, &search, 1);
-    assert(result.reply != NULL || result.rc != 0);
-    if (call->replier != NULL) {
-        *call->replier = result.reply != NULL ? result.node : 0;
+    assert(result.reply != nullptr || result.rc != 0);
+    if (call->replier != nullptr) {
+        *call->replier = result.reply != nullptr ? result.node : 0;
     }
     *ret_reply = result.reply;
-    return result.reply != NULL ? 0 : result.rc;
+    return result.reply != nullptr ? 0 : result.rc;
 }
 
 void shard_calls_run(struct shard_calls *calls, const struct shard_round *round)
@@ -336,7 +336,7 @@ void shard_calls_run(struct shard_calls *calls, const struct shard_round *round)
     };
     struct search searches[SHARDS_MAX];
 
-    assert(round->request != NULL || round->prepare != NULL);
+    assert(round->request != nullptr || round->prepare != nullptr);
     for (uint32_t i = 0; i < calls->map->n_shards; i++) {
         searches[i] =
             (struct search){ .shard = i, .result = &calls->results[i] };
@@ -355,7 +355,7 @@ int shard_calls_check(const struct shard_calls *calls,
         if (result->rc == 0 || result->rc == ignored) {
             continue;
         }
-        if (result->reply != NULL) {
+        if (result->reply != nullptr) {
             (void)leader_call_error(result->reply, &detail);
         }
         if (result->rc == -EHOSTUNREACH) {
@@ -376,7 +376,7 @@ int shard_calls_check(const struct shard_calls *calls,
 void shard_calls_close(struct shard_calls *calls)
 {
     for (size_t i = 0; i < SHARDS_MAX; i++) {
-        protobuf_c_message_free_unpacked(calls->results[i].reply, NULL);
-        calls->results[i].reply = NULL;
+        protobuf_c_message_free_unpacked(calls->results[i].reply, nullptr);
+        calls->results[i].reply = nullptr;
     }
 }

@@ -42,7 +42,7 @@ static size_t count_parents(const struct map_follow *follow,
     const struct cluster_shard *shard = &map->shards[0];
 
     return topology_is_large(map) &&
-                   topology_parent(map, follow->self, 0) != NULL &&
+                   topology_parent(map, follow->self, 0) != nullptr &&
                    !id_list_has32(shard->replicas, shard->n_replicas,
                                   follow->self)
                ? 2
@@ -56,7 +56,7 @@ static const struct cluster_node *find_ancestor(const struct cluster_map *map,
 {
     const struct cluster_node *node = topology_parent(map, self, which);
 
-    while (node != NULL && node->is_dead) {
+    while (node != nullptr && node->is_dead) {
         node = topology_parent(map, node->id, which);
     }
     return node;
@@ -88,12 +88,12 @@ static const struct cluster_node *find_node(struct map_follow *follow,
         } else {
             node = &map->nodes[(offset + turn - n_first) % map->n_nodes];
         }
-        if (node != NULL && node->id != follow->self) {
+        if (node != nullptr && node->id != follow->self) {
             follow->turn = turn;
             return node;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* The listed replicas may all be new, and be dropped again before they have
@@ -108,7 +108,7 @@ static const struct cluster_node *find_outsider(struct map_follow *follow,
 
     if (!id_list_has32(shard->replicas, shard->n_replicas, follow->self) ||
         ++follow->n_steps % period != 0) {
-        return NULL;
+        return nullptr;
     }
     for (size_t i = 0; i < map->n_nodes; i++) {
         const struct cluster_node *node =
@@ -120,7 +120,7 @@ static const struct cluster_node *find_outsider(struct map_follow *follow,
             return node;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* After a reply. The node may be partitioned from the others, so the next turn
@@ -149,7 +149,7 @@ static int take_map(const Gabion__ClusterMap *message,
     struct cluster_map *map;
     int rc;
 
-    if (message == NULL || message->version <= known->version) {
+    if (message == nullptr || message->version <= known->version) {
         return -EAGAIN;
     }
     rc = cluster_map_decode(message, &map, &why);
@@ -173,15 +173,15 @@ static int take_delta(struct map_follow *follow,
                       struct cluster_map **ret_newer)
 {
     Gabion__ClusterMap *old = cluster_map_encode(known);
-    Gabion__ClusterMap *new = NULL;
-    int rc = old != NULL ? map_delta_apply(old, delta, &new) : -ENOMEM;
+    Gabion__ClusterMap *new = nullptr;
+    int rc = old != nullptr ? map_delta_apply(old, delta, &new) : -ENOMEM;
 
     follow->needs_whole = rc == -EBADMSG;
     if (rc == 0) {
         rc = take_map(new, known, ret_newer);
     }
-    gabion__cluster_map__free_unpacked(new, NULL);
-    gabion__cluster_map__free_unpacked(old, NULL);
+    gabion__cluster_map__free_unpacked(new, nullptr);
+    gabion__cluster_map__free_unpacked(old, nullptr);
     return follow->needs_whole ? -EINVAL : rc;
 }
 
@@ -198,7 +198,7 @@ static int take_reply(struct map_follow *follow,
     if (reply->delta.len > 0) {
         return take_delta(follow, reply->delta, known, ret_newer);
     }
-    follow->needs_whole &= reply->map == NULL;
+    follow->needs_whole &= reply->map == nullptr;
     return take_map(reply->map, known, ret_newer);
 }
 
@@ -271,13 +271,13 @@ int map_follow_step(struct map_follow *follow,
     int rc;
 
     *ret_delay_ms = REST_MAX_MS;
-    if (node == NULL) {
+    if (node == nullptr) {
         return -ENOENT;
     }
     if (follow->should_abort(follow->context)) {
         return -ECANCELED;
     }
-    if (outsider != NULL) {
+    if (outsider != nullptr) {
         *ret_delay_ms = 0;
         return ask(follow, outsider, known, 0, ret_newer);
     }

@@ -11,7 +11,7 @@ static int send_to_leader(struct stub_route route,
                           ProtobufCMessage **ret_reply)
 {
     struct leader_call call = *(struct leader_call *)route.context;
-    ProtobufCMessage *reply = NULL;
+    ProtobufCMessage *reply = nullptr;
     const char *detail = "";
     int rc;
 
@@ -21,14 +21,14 @@ static int send_to_leader(struct stub_route route,
     rc = leader_call_run(&call, &reply);
     if (rc == 0) {
         rc = -leader_call_error(reply, &detail);
-    } else if (rc == -EHOSTUNREACH && call.unreachable_text != NULL) {
+    } else if (rc == -EHOSTUNREACH && call.unreachable_text != nullptr) {
         detail = call.unreachable_text;
-    } else if (rc == -EACCES && call.denied_text != NULL) {
+    } else if (rc == -EACCES && call.denied_text != nullptr) {
         detail = call.denied_text;
     }
     if (rc != 0) {
         errmsg_set(call.msg, "%s", *detail != '\0' ? detail : err_text(rc));
-        protobuf_c_message_free_unpacked(reply, NULL);
+        protobuf_c_message_free_unpacked(reply, nullptr);
         return rc;
     }
     *ret_reply = reply;

@@ -50,12 +50,12 @@ static struct finding *insert(struct findings *findings, enum condition_id id)
     struct finding **link = &findings->first;
 
     finding->condition = &condition_table[id];
-    finding->severity = condition_severity(id, findings->status != NULL
+    finding->severity = condition_severity(id, findings->status != nullptr
                                                    ? findings->status->health
                                                    : HEALTH_AT_RISK);
     finding->advice = condition_table[id].advice;
     for (size_t i = 0; i <= finding->severity; i++) {
-        link = findings->last[i] != NULL ? &findings->last[i]->next : link;
+        link = findings->last[i] != nullptr ? &findings->last[i]->next : link;
     }
     finding->next = *link;
     *link = findings->last[finding->severity] = finding;
@@ -81,13 +81,13 @@ void findings_add(struct findings *findings,
     size_t n = ++findings->counts[id];
     va_list args;
 
-    findings->newest = n <= findings->n_max ? insert(findings, id) : NULL;
-    if (findings->newest != NULL) {
+    findings->newest = n <= findings->n_max ? insert(findings, id) : nullptr;
+    if (findings->newest != nullptr) {
         va_start(args, format);
         findings->newest->problem = format_text(findings, format, args);
         va_end(args);
     } else if (findings->n_max > 0) {
-        if (findings->rest[id] == NULL) {
+        if (findings->rest[id] == nullptr) {
             findings->rest[id] = insert(findings, id);
             findings->rest[id]->advice = "see gabion status --verbose";
         }
@@ -105,7 +105,7 @@ void findings_advise(struct findings *findings, const char *format, ...)
 {
     va_list args;
 
-    if (findings->newest != NULL) {
+    if (findings->newest != nullptr) {
         va_start(args, format);
         findings->newest->advice = format_text(findings, format, args);
         va_end(args);
@@ -120,7 +120,7 @@ void findings_suggest(struct findings *findings,
     struct finding *finding = findings->newest;
     va_list args;
 
-    if (finding != NULL) {
+    if (finding != nullptr) {
         assert(finding->n_commands < FINDING_COMMANDS_MAX);
         va_start(args, format);
         finding->commands[finding->n_commands].purpose = purpose;
@@ -139,7 +139,7 @@ void conditions_find(struct findings *findings)
         find_balance, find_clocks, find_certificates,
     };
 
-    assert(findings->first == NULL);
+    assert(findings->first == nullptr);
     find_nodes(findings);
     for (size_t i = 0; i < sizeof finders / sizeof *finders &&
                        findings->counts[CONDITION_UNREACHABLE] == 0;

@@ -16,9 +16,9 @@ static const Gabion__ShardStatsReply *get_catalog(
     const struct cluster_status *status)
 {
     const struct replica_status *leader =
-        status->n_shards > 0 ? status->shards[0].leader : NULL;
+        status->n_shards > 0 ? status->shards[0].leader : nullptr;
 
-    return leader != NULL ? leader->reply : NULL;
+    return leader != nullptr ? leader->reply : nullptr;
 }
 
 void status_fetch_backups(struct cluster_status *status,
@@ -30,10 +30,10 @@ void status_fetch_backups(struct cluster_status *status,
                                             .timeout_ms = timeout_ms };
     const Gabion__ShardStatsReply *catalog = get_catalog(status);
 
-    if (catalog == NULL ||
+    if (catalog == nullptr ||
         catalog->n_missed_schedules + catalog->n_backups == 0 ||
-        snapshot_client_list(&client, true, &status->schedules, NULL) != 0) {
-        status->schedules = NULL;
+        snapshot_client_list(&client, true, &status->schedules, nullptr) != 0) {
+        status->schedules = nullptr;
     }
 }
 
@@ -46,9 +46,10 @@ void status_fetch_schedules(struct cluster_status *status,
                                             .timeout_ms = timeout_ms };
     const Gabion__ShardStatsReply *catalog = get_catalog(status);
 
-    if (catalog == NULL || catalog->n_snapshots < 2 ||
-        snapshot_client_list(&client, false, &status->snapshots, NULL) != 0) {
-        status->snapshots = NULL;
+    if (catalog == nullptr || catalog->n_snapshots < 2 ||
+        snapshot_client_list(&client, false, &status->snapshots, nullptr) !=
+            0) {
+        status->snapshots = nullptr;
     }
     status_fetch_backups(status, rpc, timeout_ms);
 }
@@ -57,7 +58,7 @@ static void check_schedules(struct findings *findings, uint64_t n_missed)
 {
     const Gabion__ListSnapshotsReply *list = findings->status->schedules;
 
-    if (list == NULL || list->n_schedule == 0 ||
+    if (list == nullptr || list->n_schedule == 0 ||
         n_missed > SCHEDULES_NAMED_MAX) {
         findings_add(findings, CONDITION_SCHEDULE_MISSED,
                      "%" PRIu64 " snapshot %s been missed", n_missed,
@@ -82,7 +83,7 @@ static void check_holds(struct findings *findings)
 {
     const Gabion__ListSnapshotsReply *list = findings->status->snapshots;
 
-    for (size_t i = 0; list != NULL && i < list->n_snapshot; i++) {
+    for (size_t i = 0; list != nullptr && i < list->n_snapshot; i++) {
         const Gabion__Snapshot *snapshot = list->snapshot[i];
 
         for (size_t j = 0; j < snapshot->n_hold; j++) {
@@ -125,12 +126,12 @@ static void check_backups(struct findings *findings)
 {
     const Gabion__ListSnapshotsReply *list = findings->status->schedules;
 
-    for (size_t i = 0; list != NULL && i < list->n_backup; i++) {
+    for (size_t i = 0; list != nullptr && i < list->n_backup; i++) {
         check_report(findings, list->backup[i], list->backup[i]->stored);
         check_report(findings, list->backup[i], list->backup[i]->verified);
     }
     /* These come last, because a notification's subject is the first one. */
-    for (size_t i = 0; list != NULL && i < list->n_backup; i++) {
+    for (size_t i = 0; list != nullptr && i < list->n_backup; i++) {
         if (list->backup[i]->stored->is_in_cluster) {
             findings_add(findings, CONDITION_BACKUP_IN_CLUSTER,
                          "the backups of %.100s in %.150s are stored in this "
@@ -144,10 +145,10 @@ void find_catalog(struct findings *findings)
 {
     const Gabion__ShardStatsReply *catalog = get_catalog(findings->status);
 
-    if (catalog != NULL && catalog->n_missed_schedules > 0) {
+    if (catalog != nullptr && catalog->n_missed_schedules > 0) {
         check_schedules(findings, catalog->n_missed_schedules);
     }
-    if (catalog != NULL && catalog->n_late_mirrors > 0) {
+    if (catalog != nullptr && catalog->n_late_mirrors > 0) {
         findings_add(findings, CONDITION_MIRROR_LATE,
                      "the recovery point of %" PRIu64 " mirror%s is too old",
                      catalog->n_late_mirrors,

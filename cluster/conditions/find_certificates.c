@@ -35,7 +35,7 @@ static void warn(const struct check *check,
     char date[32] = "?";
     struct tm tm;
 
-    if (gmtime_r(&end, &tm) != NULL) {
+    if (gmtime_r(&end, &tm) != nullptr) {
         (void)strftime(date, sizeof date, "%F", &tm);
     }
     findings_add(check->findings, id, "%s: its %s %s on %s%s", holder, what,
@@ -115,7 +115,7 @@ static void check_mount(struct check *check, const Gabion__MountInfo *mount)
 static bool is_mounted(const Gabion__ListMountsReply *mounts,
                        const Gabion__CallerCertificate *caller)
 {
-    for (size_t i = 0; mounts != NULL && i < mounts->n_mount; i++) {
+    for (size_t i = 0; mounts != nullptr && i < mounts->n_mount; i++) {
         int64_t ends_s = mounts->mount[i]->report->certificate_ends_s;
 
         if (strcmp(mounts->mount[i]->identity, caller->identity) == 0 &&
@@ -136,7 +136,7 @@ static bool is_newest(const struct cluster_status *status,
     for (size_t i = 0; i < status->map->n_nodes; i++) {
         const Gabion__NodeStatsReply *node = status->nodes[i].reply;
 
-        for (size_t j = 0; node != NULL && j < node->n_caller; j++) {
+        for (size_t j = 0; node != nullptr && j < node->n_caller; j++) {
             const Gabion__CallerCertificate *other = node->caller[j];
 
             if (strcmp(other->identity, caller->identity) == 0 &&
@@ -171,12 +171,12 @@ void find_certificates(struct findings *findings)
     struct check check = { status, findings, 0 };
 
     for (size_t i = 0; i < status->map->n_nodes; i++) {
-        if (status->nodes[i].reply != NULL) {
+        if (status->nodes[i].reply != nullptr) {
             check_node(&check, status->nodes[i].reply);
             check_callers(&check, i);
         }
     }
-    for (size_t i = 0; status->mounts != NULL && i < status->mounts->n_mount;
+    for (size_t i = 0; status->mounts != nullptr && i < status->mounts->n_mount;
          i++) {
         check_mount(&check, status->mounts->mount[i]);
     }

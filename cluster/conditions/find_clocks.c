@@ -40,7 +40,7 @@ struct status_expiry status_find_expiry(const struct cluster_status *status)
     for (size_t i = 0; i < status->map->n_nodes; i++) {
         const Gabion__NodeStatsReply *reply = status->nodes[i].reply;
 
-        if (reply != NULL && reply->agreed_ns > 0) {
+        if (reply != nullptr && reply->agreed_ns > 0) {
             agreed_ms = MAX(agreed_ms, reply->agreed_ns / NS_PER_MS);
             time_ms = MAX(time_ms, reply->expiry_ns / NS_PER_MS);
         }
@@ -60,7 +60,7 @@ static void check_expiry(struct findings *findings)
                                             : 60;
 
     /* The clocks of a new cluster start before its first leader. */
-    if (lag_s > 0 && findings->status->shards[0].leader != NULL) {
+    if (lag_s > 0 && findings->status->shards[0].leader != nullptr) {
         findings_add(
             findings,
             lag_s > LAG_S_MAX ? CONDITION_EXPIRY_FAR_BEHIND
@@ -143,7 +143,7 @@ void find_clocks(struct findings *findings)
         check_node(findings, &status->nodes[i], &vote.median,
                    rc == -ERANGE ? "this machine" : "the other nodes");
     }
-    for (size_t i = 0; status->mounts != NULL && i < status->mounts->n_mount;
+    for (size_t i = 0; status->mounts != nullptr && i < status->mounts->n_mount;
          i++) {
         check_mount(findings, status->mounts->mount[i]);
     }

@@ -14,7 +14,7 @@
 static void check_replicas(struct findings *findings)
 {
     const struct cluster_status *status = findings->status;
-    const struct replica_status *first = NULL;
+    const struct replica_status *first = nullptr;
     size_t n = 0;
 
     for (size_t i = 0; i < status->n_shards; i++) {
@@ -23,12 +23,12 @@ static void check_replicas(struct findings *findings)
                 &status->shards[i].replicas[j];
 
             if (!replica->up && status_node(status, replica->node)->up) {
-                first = first != NULL ? first : replica;
+                first = first != nullptr ? first : replica;
                 n++;
             }
         }
     }
-    if (first != NULL) {
+    if (first != nullptr) {
         findings_add(
             findings, CONDITION_REPLICA_DOWN,
             "%zu metadata replica%s not in service (node %" PRIu32 ": %s)", n,
@@ -43,7 +43,7 @@ void find_shards(struct findings *findings)
     size_t n_leaderless = 0;
 
     for (size_t i = 0; i < status->n_shards; i++) {
-        n_leaderless += status->shards[i].leader == NULL;
+        n_leaderless += status->shards[i].leader == nullptr;
     }
     if (n_stopped > 0) {
         findings_add(findings, CONDITION_NO_QUORUM,
@@ -67,22 +67,22 @@ void find_shards(struct findings *findings)
 void find_balance(struct findings *findings)
 {
     const struct cluster_status *status = findings->status;
-    const struct shard_status *largest = NULL;
+    const struct shard_status *largest = nullptr;
     uint64_t mean = 0;
 
     for (size_t i = 0; i < status->n_shards; i++) {
         const struct shard_status *shard = &status->shards[i];
 
-        if (shard->leader == NULL) {
+        if (shard->leader == nullptr) {
             return;
         }
         mean += shard->leader->n_inodes / status->n_shards;
-        if (largest == NULL ||
+        if (largest == nullptr ||
             shard->leader->n_inodes > largest->leader->n_inodes) {
             largest = shard;
         }
     }
-    if (largest != NULL && cluster_slots_count_pending(status->map) == 0 &&
+    if (largest != nullptr && cluster_slots_count_pending(status->map) == 0 &&
         largest->leader->n_inodes > 2 * mean + SLOT_BALANCE_EXCESS) {
         findings_add(findings, CONDITION_SHARDS_UNBALANCED,
                      "the metadata is unbalanced: shard %" PRIu32
@@ -137,8 +137,8 @@ void find_blocks(struct findings *findings)
         findings_suggest(findings, "list the files", "gabion fsck");
     }
     check_repair(findings);
-    if (repair->n_unverified > 0 ||
-        (repair->n_unchecked_shards > 0 && status->shards[0].leader != NULL)) {
+    if (repair->n_unverified > 0 || (repair->n_unchecked_shards > 0 &&
+                                     status->shards[0].leader != nullptr)) {
         findings_add_plain(findings, CONDITION_BLOCKS_UNCHECKED);
     }
     for (size_t i = 0; i < status->map->n_nodes; i++) {
@@ -198,7 +198,7 @@ void find_keys(struct findings *findings)
                          status->map->keys[j].number);
         }
     }
-    if (findings->observer.reminder != NULL) {
+    if (findings->observer.reminder != nullptr) {
         findings_add(findings, CONDITION_KEYS_EXPOSED, "%s",
                      findings->observer.reminder);
         findings_advise(findings, "%s", "");

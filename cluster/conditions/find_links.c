@@ -43,11 +43,11 @@ static int find_cause(const struct links *links, struct cause *ret_cause)
 {
     const struct cluster_status *status = links->status;
     size_t n_ends = status->map->n_nodes + 1 +
-                    (status->mounts != NULL ? status->mounts->n_mount : 0);
+                    (status->mounts != nullptr ? status->mounts->n_mount : 0);
     size_t *scores = calloc(n_ends * PATH_N_FAULTS, sizeof *scores);
     size_t best = 0;
 
-    if (scores == NULL) {
+    if (scores == nullptr) {
         return -ENOMEM;
     }
     for (size_t i = 0; i < links->n; i++) {

@@ -71,7 +71,7 @@ void find_slow(struct findings *findings)
         const struct node_status *node = &findings->status->nodes[i];
         char host[RPC_TARGET_SIZE_MAX];
 
-        if (part == NULL) {
+        if (part == nullptr) {
             continue;
         }
         rpc_address_host(node->address, host);

@@ -45,7 +45,7 @@ static struct served_disk find_disk(const struct findings *findings, size_t i)
 {
     const struct cluster_map *map = findings->status->map;
 
-    return findings->observer.find_disk != NULL
+    return findings->observer.find_disk != nullptr
                ? findings->observer.find_disk(map, map->nodes[i].id)
                : (struct served_disk){ .is_served = false };
 }
@@ -83,14 +83,14 @@ static const char *describe_outlook(const struct findings *findings, size_t i)
     const struct cluster_map *map = status->map;
     const int64_t *down_s = findings->observer.down_s;
     uint64_t minutes =
-        to_minutes(map->dead_after_s - (down_s != NULL ? down_s[i] : 0));
+        to_minutes(map->dead_after_s - (down_s != nullptr ? down_s[i] : 0));
     size_t n_takers = 0;
 
     for (size_t j = 0; j < map->n_nodes; j++) {
         n_takers += status->nodes[j].up && !map->nodes[j].is_dead &&
                     !map->nodes[j].is_draining;
     }
-    if (status->shards[0].leader == NULL) {
+    if (status->shards[0].leader == nullptr) {
         return "Nothing is rebuilt until the metadata has a quorum";
     }
     if (n_takers < map->policy.k + map->policy.m) {
@@ -273,7 +273,7 @@ static void check_pair(struct findings *findings, size_t i)
                      node->is_new ? "has lost its metadata"
                                   : "cannot use its metadata: ",
                      node->is_new ? "" : reason);
-    } else if (reason != NULL) {
+    } else if (reason != nullptr) {
         findings_add(findings, CONDITION_PAIR_STOPPED,
                      "the other disk waits for node %" PRIu32, node->id);
     } else {
@@ -309,11 +309,11 @@ void find_nodes(struct findings *findings)
     const struct cluster_status *status = findings->status;
     size_t n_up = 0;
 
-    for (size_t i = 0; status != NULL && i < status->map->n_nodes; i++) {
+    for (size_t i = 0; status != nullptr && i < status->map->n_nodes; i++) {
         n_up += status->nodes[i].up;
     }
     if (n_up == 0) {
-        report_unreachable(findings, status != NULL
+        report_unreachable(findings, status != nullptr
                                          ? status->nodes[0].failure.text
                                          : findings->observer.failure);
         return;

@@ -43,9 +43,10 @@ void find_durability(struct findings *findings)
     struct durability_list list = { 0 };
 
     if (goal > 0) {
-        list = findings->observer.durability != NULL
-                   ? *findings->observer.durability
-                   : durability_list(findings->status, NULL, findings->arena);
+        list =
+            findings->observer.durability != nullptr
+                ? *findings->observer.durability
+                : durability_list(findings->status, nullptr, findings->arena);
     }
     for (size_t i = 0; i < list.n; i++) {
         if (list.rows[i].estimate.nines < goal) {
@@ -61,7 +62,7 @@ void find_hosts(struct findings *findings)
     const uint64_t *firsts =
         node_groups_find(findings->status, GROUP_BY_MACHINE, findings->arena);
 
-    if (findings->observer.needs_spread != NULL
+    if (findings->observer.needs_spread != nullptr
             ? *findings->observer.needs_spread
             : host_tolerance_needs_spread(map)) {
         findings_add_plain(findings, CONDITION_NOT_SPREAD);
@@ -160,7 +161,7 @@ void find_classes(struct findings *findings)
         check_policies(findings, i);
     }
     if (status_classes_are_several(findings->status->map)) {
-        list = findings->observer.classes != NULL
+        list = findings->observer.classes != nullptr
                    ? *findings->observer.classes
                    : class_status_list(findings->status);
     }

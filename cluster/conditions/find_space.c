@@ -15,7 +15,7 @@
 
 static void advise_on_space(struct findings *findings)
 {
-    if (findings->observer.space_advice != NULL) {
+    if (findings->observer.space_advice != nullptr) {
         findings_advise(findings, "%s", findings->observer.space_advice);
     }
     findings_suggest(findings, "on a host, after mounting a new disk on DIR",
@@ -181,7 +181,7 @@ static struct errmsg name_quota(const struct findings *findings,
         errmsg_set(&name, "%.*s", (int)quota->path.len,
                    (const char *)quota->path.data);
     } else if (quota->kind != GABION__QUOTA_KIND__QUOTA_DIRECTORY &&
-               findings->observer.name_owner != NULL) {
+               findings->observer.name_owner != nullptr) {
         name = findings->observer.name_owner(quota);
     } else {
         errmsg_set(&name, "%" PRIu64, quota->id);
@@ -201,7 +201,7 @@ static const char *consequence_of(double share)
 void find_quotas(struct findings *findings)
 {
     const Gabion__ListQuotasReply *list = findings->status->quotas;
-    size_t n_limits = list != NULL ? 2 * list->n_quota : 0;
+    size_t n_limits = list != nullptr ? 2 * list->n_quota : 0;
     struct limit *limits =
         ARENA_NEW(findings->arena, struct limit, n_limits + 1);
     size_t n = 0;

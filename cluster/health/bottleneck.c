@@ -13,7 +13,7 @@ bool bottleneck_describe(const struct cluster_space *space,
     struct errmsg remedy = { "give it a larger disk, or add disks or hosts" };
 
     /* Version 1 is cluster.conf; blocks are placed when the cluster forms. */
-    if (map->version == 1 || node == NULL ||
+    if (map->version == 1 || node == nullptr ||
         node->weight_source == GABION__WEIGHT_SOURCE__WEIGHT_PENDING ||
         found.usable >= found.ideal / 3 * 2) {
         return false;

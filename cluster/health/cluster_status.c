@@ -40,7 +40,7 @@ static void describe_error(struct errmsg *failure,
                            const char *detail)
 {
     errmsg_set(failure, "%s",
-               detail != NULL && *detail != '\0' ? detail : err_text(error));
+               detail != nullptr && *detail != '\0' ? detail : err_text(error));
     for (char *c = failure->text; *c != '\0'; c++) {
         if ((unsigned char)*c < ' ' || (unsigned char)*c > '~') {
             *c = '?';
@@ -50,8 +50,8 @@ static void describe_error(struct errmsg *failure,
 
 static struct served_calls take_served(const Gabion__ServedCalls *calls)
 {
-    return calls != NULL ? (struct served_calls){ calls->n, calls->sum_ns }
-                         : (struct served_calls){ 0 };
+    return calls != nullptr ? (struct served_calls){ calls->n, calls->sum_ns }
+                            : (struct served_calls){ 0 };
 }
 
 /* `place` is the node in the map. */
@@ -170,10 +170,10 @@ static void take_reply(struct rpc_call *call)
 
     --*query->n_open;
     if (call->rc != 0) {
-        describe_error(query->node != NULL ? &query->node->failure
-                                           : &query->replica->failure,
-                       call->rc, NULL);
-    } else if (query->node != NULL) {
+        describe_error(query->node != nullptr ? &query->node->failure
+                                              : &query->replica->failure,
+                       call->rc, nullptr);
+    } else if (query->node != nullptr) {
         take_node(query->node, query->place,
                   (const Gabion__NodeStatsReply *)call->reply);
         take_clock(query->node, query->sent_ns,
@@ -204,7 +204,7 @@ static int start_query(struct query *query,
         SHARD_STATS_REQUEST(.cluster = map->id, .shard = query->shard,
                             .margin_groups = true);
     struct rpc_call *call = &query->call;
-    bool is_of_node = query->node != NULL;
+    bool is_of_node = query->node != nullptr;
     const struct cluster_node *to = cluster_map_node(
         map, is_of_node ? query->node->id : query->replica->node);
     struct rpc_peer *peer;
@@ -236,8 +236,8 @@ static struct query *list_queries(const struct cluster_status *status,
         n += status->shards[i].n_replicas;
     }
     queries = calloc(n, sizeof *queries);
-    if (queries == NULL) {
-        return NULL;
+    if (queries == nullptr) {
+        return nullptr;
     }
     *ret_n = n;
     n = 0;
@@ -275,12 +275,12 @@ static int query_all(struct rpc_client *rpc,
                      const struct cluster_status *status,
                      int64_t deadline_ms)
 {
-    struct rpc_queue *queue = NULL;
+    struct rpc_queue *queue = nullptr;
     int64_t timeout_ms = deadline_ms - clock_mono_ms();
     size_t n_open = 0;
     size_t n = 0;
     struct query *queries = list_queries(status, &n);
-    int rc = queries != NULL ? rpc_queue_new(rpc, &queue) : -ENOMEM;
+    int rc = queries != nullptr ? rpc_queue_new(rpc, &queue) : -ENOMEM;
 
     for (size_t i = 0; i < n && rc == 0; i++) {
         if (i > 0 && i % BATCH_QUERIES == 0) {
@@ -293,10 +293,10 @@ static int query_all(struct rpc_client *rpc,
     while (n_open > 0) {
         (void)rpc_queue_wait(queue, INT64_MAX);
     }
-    for (size_t i = 0; i < n && queries != NULL; i++) {
+    for (size_t i = 0; i < n && queries != nullptr; i++) {
         rpc_call_clear(&queries[i].call);
     }
-    if (queue != NULL) {
+    if (queue != nullptr) {
         rpc_queue_free(queue);
     }
     free(queries);
@@ -319,7 +319,7 @@ struct policy_list status_list_policies(const struct cluster_status *status)
         for (size_t j = 0; j < status->n_shards; j++) {
             const struct replica_status *leader = status->shards[j].leader;
 
-            used |= leader != NULL ? leader->policies[disk_class][k] : 0;
+            used |= leader != nullptr ? leader->policies[disk_class][k] : 0;
         }
         for (uint32_t m = 0; m <= EC_M_MAX; m++) {
             uint32_t policy = policy_with_class(policy_pack(k, m), disk_class);
@@ -338,7 +338,8 @@ const struct node_status *status_node(const struct cluster_status *status,
     static const struct node_status unknown = { .up = false };
     const struct cluster_node *node = cluster_map_node(status->map, id);
 
-    return node != NULL ? &status->nodes[node - status->map->nodes] : &unknown;
+    return node != nullptr ? &status->nodes[node - status->map->nodes]
+                           : &unknown;
 }
 
 bool status_is_node_down(const struct cluster_status *status, size_t i)
@@ -351,7 +352,8 @@ bool status_is_node_down(const struct cluster_status *status, size_t i)
 uint64_t status_lag(const struct shard_status *shard,
                     const struct replica_status *replica)
 {
-    return shard->leader != NULL && shard->leader->committed > replica->applied
+    return shard->leader != nullptr &&
+                   shard->leader->committed > replica->applied
                ? shard->leader->committed - replica->applied
                : 0;
 }
@@ -366,7 +368,7 @@ int status_query(struct rpc_client *rpc,
 
     status.nodes = calloc(map->n_nodes, sizeof *status.nodes);
     status.shards = calloc(map->n_shards, sizeof *status.shards);
-    if (status.nodes == NULL || status.shards == NULL) {
+    if (status.nodes == nullptr || status.shards == nullptr) {
         goto fail;
     }
     for (size_t i = 0; i < map->n_nodes; i++) {
@@ -391,7 +393,7 @@ int status_query(struct rpc_client *rpc,
         goto fail;
     }
     status.own_faults = malloc(sizeof *status.own_faults);
-    if (status.own_faults != NULL) {
+    if (status.own_faults != nullptr) {
         link_faults_get(rpc, LINK_FAULTS_MAX, status.own_faults);
     }
     health_assess(&status);
@@ -408,16 +410,18 @@ void status_clear(struct cluster_status *status)
     for (size_t i = 0; i < status->n_shards; i++) {
         for (size_t j = 0; j < status->shards[i].n_replicas; j++) {
             gabion__shard_stats_reply__free_unpacked(
-                status->shards[i].replicas[j].reply, NULL);
+                status->shards[i].replicas[j].reply, nullptr);
         }
     }
-    for (size_t i = 0; status->nodes != NULL && i < status->map->n_nodes; i++) {
-        gabion__node_stats_reply__free_unpacked(status->nodes[i].reply, NULL);
+    for (size_t i = 0; status->nodes != nullptr && i < status->map->n_nodes;
+         i++) {
+        gabion__node_stats_reply__free_unpacked(status->nodes[i].reply,
+                                                nullptr);
         free(status->nodes[i].keys);
     }
-    gabion__list_snapshots_reply__free_unpacked(status->schedules, NULL);
-    gabion__list_snapshots_reply__free_unpacked(status->snapshots, NULL);
-    gabion__list_mounts_reply__free_unpacked(status->mounts, NULL);
+    gabion__list_snapshots_reply__free_unpacked(status->schedules, nullptr);
+    gabion__list_snapshots_reply__free_unpacked(status->snapshots, nullptr);
+    gabion__list_mounts_reply__free_unpacked(status->mounts, nullptr);
     free(status->own_faults);
     free(status->nodes);
     free(status->shards);
@@ -443,12 +447,12 @@ static const Gabion__SlowPart *find_slow_part(
     const Gabion__NodeStatsReply *reply,
     uint32_t node)
 {
-    for (size_t i = 0; reply != NULL && i < reply->n_slow_part; i++) {
+    for (size_t i = 0; reply != nullptr && i < reply->n_slow_part; i++) {
         if (reply->slow_part[i]->node == node) {
             return reply->slow_part[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 const Gabion__SlowPart *status_slow_part(const struct cluster_status *status,
@@ -457,7 +461,7 @@ const Gabion__SlowPart *status_slow_part(const struct cluster_status *status,
     const struct node_status *node = &status->nodes[index];
     const Gabion__SlowPart *part = find_slow_part(node->reply, node->id);
 
-    for (size_t i = 0; !node->up && part == NULL && i < status->map->n_nodes;
+    for (size_t i = 0; !node->up && part == nullptr && i < status->map->n_nodes;
          i++) {
         part = find_slow_part(status->nodes[i].reply, node->id);
     }
@@ -469,7 +473,7 @@ size_t status_slow_count(const struct cluster_status *status)
     size_t n = 0;
 
     for (size_t i = 0; i < status->map->n_nodes; i++) {
-        n += status->nodes[i].up && status_slow_part(status, i) != NULL;
+        n += status->nodes[i].up && status_slow_part(status, i) != nullptr;
     }
     return n;
 }

@@ -20,7 +20,7 @@ size_t status_disks_count_stopped_shards(const struct cluster_status *status)
     for (size_t i = 0; i < status->n_shards; i++) {
         const struct shard_status *shard = &status->shards[i];
 
-        n += shard->leader == NULL && shard->n_up <= shard->n_replicas / 2;
+        n += shard->leader == nullptr && shard->n_up <= shard->n_replicas / 2;
     }
     return n;
 }
@@ -47,7 +47,7 @@ const char *status_disks_find_awaited(const struct cluster_status *status,
         const struct shard_status *shard = &status->shards[i];
 
         for (size_t j = 0;
-             j < 2 && shard->n_replicas == 2 && shard->leader == NULL; j++) {
+             j < 2 && shard->n_replicas == 2 && shard->leader == nullptr; j++) {
             const struct replica_status *replica = &shard->replicas[j];
 
             if (replica->node == node && !can_take_part(status, replica) &&
@@ -56,15 +56,16 @@ const char *status_disks_find_awaited(const struct cluster_status *status,
             }
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 bool status_disks_blocks_pair(const struct cluster_status *status,
                               const struct node_status *node)
 {
-    return node->up && (status_disks_find_awaited(status, node->id) != NULL ||
-                        (node->is_new && status_disks_is_pair(status->map) &&
-                         status->shards[0].leader == NULL));
+    return node->up &&
+           (status_disks_find_awaited(status, node->id) != nullptr ||
+            (node->is_new && status_disks_is_pair(status->map) &&
+             status->shards[0].leader == nullptr));
 }
 
 struct disk_figures status_disks_get(const struct cluster_status *status,
@@ -74,11 +75,11 @@ struct disk_figures status_disks_get(const struct cluster_status *status,
                                  .is_metadata = index % NODE_DISKS != 0 };
     const Gabion__NodeStatsReply *reply = disk.node->reply;
 
-    if (reply != NULL && disk.is_metadata) {
+    if (reply != nullptr && disk.is_metadata) {
         disk.is_failing = reply->metadata_disk_is_failing;
         disk.n_errors = reply->n_metadata_disk_errors;
         disk.n_recent = reply->n_recent_metadata_disk_errors;
-    } else if (reply != NULL) {
+    } else if (reply != nullptr) {
         disk.is_failing = reply->disk_is_failing;
         disk.n_errors = reply->n_disk_errors;
         disk.n_recent = reply->n_recent_disk_errors;

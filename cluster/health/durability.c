@@ -28,7 +28,7 @@ struct durability_basis durability_plan(struct pool_disk *disks, size_t n)
     return (struct durability_basis){
         .disks = disks,
         .pool = disk_pool_describe(disks, n),
-        .assumed = loss_model_assume(NULL),
+        .assumed = loss_model_assume(nullptr),
         .n_shards = 1,
         .n_replicas_on_disk = 1,
         .shard_bytes = SHARD_BYTES_MIN,
@@ -149,7 +149,7 @@ static void measure_rate(const struct cluster_status *status,
         uint32_t disk_class = status->map->nodes[i].disk_class;
 
         sums[disk_class].has_members |= is_member[i];
-        if (is_member[i] && reply != NULL) {
+        if (is_member[i] && reply != nullptr) {
             sums[disk_class].bytes += reply->rebuild_bytes;
             sums[disk_class].ms += reply->rebuild_ms;
         }
@@ -188,7 +188,7 @@ static void add_shard(const struct cluster_status *status,
         uint32_t n_on_disk = 1;
 
         disks[i] =
-            listed != NULL ? filesystems[listed - status->map->nodes] : 0;
+            listed != nullptr ? filesystems[listed - status->map->nodes] : 0;
         basis->has_metadata_disks |=
             node->metadata_filesystem != 0 &&
             node->metadata_filesystem != node->filesystem;
@@ -393,9 +393,9 @@ struct durability_list durability_list(const struct cluster_status *status,
         struct durability_basis *basis = &bases[policy_class(policy)];
         struct durability_row *row = &list.rows[list.n];
 
-        if (basis->disks == NULL) {
+        if (basis->disks == nullptr) {
             *basis = durability_survey(status, policy_class(policy), arena);
-            if (given != NULL) {
+            if (given != nullptr) {
                 durability_override(basis, given);
             }
         }

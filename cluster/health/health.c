@@ -21,7 +21,7 @@ struct assessment {
 static void exclude_non_members(struct shard_status *shard,
                                 const struct cluster_shard *place)
 {
-    if (shard->leader == NULL || shard->leader->n_members == 0 ||
+    if (shard->leader == nullptr || shard->leader->n_members == 0 ||
         !cluster_shard_has_ids(place)) {
         return;
     }
@@ -44,7 +44,7 @@ static void mark_behind(struct shard_status *shard,
 {
     const struct replica_status *leader = shard->leader;
 
-    for (size_t m = 0; leader != NULL && m < leader->n_members &&
+    for (size_t m = 0; leader != nullptr && m < leader->n_members &&
                        cluster_shard_has_ids(place);
          m++) {
         for (size_t i = 0;
@@ -80,7 +80,7 @@ int health_count_losable_replicas(const struct shard_status *shard)
     const struct replica_status *leader = shard->leader;
     int n = (int)shard->n_up - (int)(shard->n_replicas / 2 + 1);
 
-    if (leader != NULL && leader->n_voters > 0) {
+    if (leader != nullptr && leader->n_voters > 0) {
         int n_voting =
             (int)shard->n_up - (int)(leader->n_members - leader->n_voters);
         int n_spare = MAX(n_voting - (int)(leader->n_voters / 2 + 1), 0);
@@ -103,7 +103,7 @@ static void assess_shard(const struct cluster_status *status,
         const struct replica_status *replica = &shard->replicas[i];
 
         if (replica->up && replica->leads &&
-            (shard->leader == NULL || replica->term > shard->leader->term)) {
+            (shard->leader == nullptr || replica->term > shard->leader->term)) {
             shard->leader = replica;
         }
     }
@@ -113,20 +113,21 @@ static void assess_shard(const struct cluster_status *status,
     for (size_t i = 0; i < shard->n_replicas; i++) {
         struct replica_status *replica = &shard->replicas[i];
 
-        if (shard->leader != NULL && replica->up && replica->is_catching_up) {
+        if (shard->leader != nullptr && replica->up &&
+            replica->is_catching_up) {
             replica->up = false;
             errmsg_set(&replica->failure, "catching up with the leader");
         }
         shard->n_up += replica->up;
     }
-    if (shard->leader != NULL && shard->n_up == shard->n_replicas) {
+    if (shard->leader != nullptr && shard->n_up == shard->n_replicas) {
         size_t n_voters = shard->leader->n_voters; /* 0: not reported */
         bool is_changing = (n_voters > 0 && n_voters < shard->n_replicas) ||
                            health_count_losable_replicas(shard) <
                                (int)(shard->n_replicas - majority);
 
         shard->health = is_changing ? HEALTH_DEGRADED : HEALTH_GOOD;
-    } else if (shard->leader != NULL && shard->n_up > majority) {
+    } else if (shard->leader != nullptr && shard->n_up > majority) {
         shard->health = HEALTH_DEGRADED;
     } else {
         shard->health = HEALTH_AT_RISK;
@@ -138,9 +139,10 @@ static void assess_shard(const struct cluster_status *status,
 static void find_unverified(struct cluster_status *status,
                             const struct replica_status *leader)
 {
-    Gabion__ShardStatsReply *reply = leader != NULL ? leader->reply : NULL;
+    Gabion__ShardStatsReply *reply =
+        leader != nullptr ? leader->reply : nullptr;
 
-    if (reply == NULL || !reply->verifies) {
+    if (reply == nullptr || !reply->verifies) {
         return;
     }
     SORT(reply->verified, reply->n_verified, by_u64);
@@ -149,7 +151,7 @@ static void find_unverified(struct cluster_status *status,
 
         node->is_unverified |=
             node->up && SEARCH(reply->verified, reply->n_verified, by_u64,
-                               node->instance) == NULL;
+                               node->instance) == nullptr;
     }
 }
 
@@ -173,7 +175,7 @@ static bool may_lack_parity(const struct cluster_status *status)
         const struct replica_status *leader = status->shards[i].leader;
         unsigned parities = 0;
 
-        if (leader == NULL || leader->n_repair == 0) {
+        if (leader == nullptr || leader->n_repair == 0) {
             continue;
         }
         for (uint32_t j = 0; j < DISK_CLASSES; j++) {

@@ -159,7 +159,8 @@ static int losable_by_shard(struct hosts *hosts,
     int n_redundant = health_count_losable_replicas(shard);
 
     /* Replicas that the map no longer lists may still be voters. */
-    if (shard->leader != NULL && shard->leader->n_members > shard->n_replicas) {
+    if (shard->leader != nullptr &&
+        shard->leader->n_members > shard->n_replicas) {
         return losable_by_nodes(hosts, n_redundant);
     }
     for (size_t i = 0; i < shard->n_replicas; i++) {
@@ -303,13 +304,13 @@ bool host_tolerance_needs_spread(const struct cluster_map *map)
 {
     /* Version 1 is cluster.conf; blocks are placed when the cluster forms. */
     Gabion__ClusterMap *message =
-        map->version > 1 ? cluster_map_encode(map) : NULL;
+        map->version > 1 ? cluster_map_encode(map) : nullptr;
     bool needs_spread;
 
-    if (message == NULL) {
+    if (message == nullptr) {
         return false;
     }
     needs_spread = !failure_domain_is_spread(message);
-    gabion__cluster_map__free_unpacked(message, NULL);
+    gabion__cluster_map__free_unpacked(message, nullptr);
     return needs_spread;
 }

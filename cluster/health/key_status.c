@@ -49,7 +49,7 @@ int key_status_query(struct rpc_client *rpc, struct cluster_status *status)
             continue;
         }
         node->keys = calloc(n_keys, sizeof *node->keys);
-        if (node->keys == NULL) {
+        if (node->keys == nullptr) {
             return -ENOMEM;
         }
         for (size_t j = 0; j < n_keys; j++) {
@@ -61,7 +61,7 @@ int key_status_query(struct rpc_client *rpc, struct cluster_status *status)
 
 enum key_state key_status_of(const struct node_status *node, size_t key_index)
 {
-    return node->keys != NULL ? node->keys[key_index] : KEY_UNCHECKED;
+    return node->keys != nullptr ? node->keys[key_index] : KEY_UNCHECKED;
 }
 
 static size_t count_nodes_with(const struct cluster_status *status,

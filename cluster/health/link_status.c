@@ -21,7 +21,7 @@ static bool is_evident(const struct node_status *to,
     if (fault->kind != PATH_CUT) {
         return fault->kind > PATH_SOUND && fault->kind < PATH_N_FAULTS;
     }
-    return to->reply != NULL &&
+    return to->reply != nullptr &&
            to->reply->serving_ms > fault->age_ms + delay_ms + START_MARGIN_MS;
 }
 
@@ -36,7 +36,7 @@ static void add_faults(struct links *links,
     for (size_t i = 0; i < n; i++) {
         const struct cluster_node *node =
             cluster_map_node(map, faults[i]->node);
-        size_t to = node != NULL ? (size_t)(node - map->nodes) : from;
+        size_t to = node != nullptr ? (size_t)(node - map->nodes) : from;
 
         if (to != from &&
             is_evident(&links->status->nodes[to], faults[i], delay_ms) &&
@@ -63,15 +63,15 @@ struct links status_links_list(const struct cluster_status *status)
     for (size_t i = 0; i < n_nodes; i++) {
         const Gabion__NodeStatsReply *reply = status->nodes[i].reply;
 
-        if (reply != NULL) {
+        if (reply != nullptr) {
             add_faults(&links, i, reply->link_fault, reply->n_link_fault, 0);
         }
     }
-    if (status->own_faults != NULL) {
+    if (status->own_faults != nullptr) {
         add_faults(&links, n_nodes, status->own_faults->list,
                    status->own_faults->n, 0);
     }
-    for (size_t i = 0; mounts != NULL && i < mounts->n_mount; i++) {
+    for (size_t i = 0; mounts != nullptr && i < mounts->n_mount; i++) {
         const Gabion__MountInfo *mount = mounts->mount[i];
 
         add_faults(&links, n_nodes + 1 + i, mount->report->link_fault,
@@ -108,7 +108,7 @@ struct errmsg status_link_end_name(const struct cluster_status *status,
 
     if (end < n_nodes) {
         errmsg_set(&name, "node %" PRIu32, status->map->nodes[end].id);
-    } else if (end > n_nodes && status->mounts != NULL) {
+    } else if (end > n_nodes && status->mounts != nullptr) {
         const Gabion__MountInfo *mount =
             status->mounts->mount[end - n_nodes - 1];
 

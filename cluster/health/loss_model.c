@@ -21,7 +21,7 @@ struct loss_assumptions loss_model_assume(const struct cluster_map *map)
 {
     struct cluster_map defaults = { 0 };
 
-    if (map == NULL) {
+    if (map == nullptr) {
         int rc = setting_init(&cluster_settings, &defaults);
 
         assert(rc == 0);

@@ -8,7 +8,7 @@ static bool is_all_in_place(const struct cluster_status *status)
     for (size_t i = 0; i < status->n_shards; i++) {
         const struct replica_status *leader = status->shards[i].leader;
 
-        if (leader == NULL || leader->layout != layout ||
+        if (leader == nullptr || leader->layout != layout ||
             leader->n_repair > 0) {
             return false;
         }

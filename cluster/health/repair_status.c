@@ -136,7 +136,7 @@ static int count_dead_draining(const struct cluster_status *status,
 static bool is_checked(const struct cluster_status *status,
                        const struct replica_status *leader)
 {
-    return leader != NULL &&
+    return leader != nullptr &&
            leader->layout == cluster_map_layout(status->map) &&
            !leader->reply->assesses_damage &&
            (leader->n_repair == 0 ||
@@ -150,7 +150,8 @@ static int find_margin(const struct cluster_status *status,
                        const struct replica_status *leader,
                        int n_down)
 {
-    size_t n_groups = leader->reply != NULL ? leader->reply->n_margin_group : 0;
+    size_t n_groups =
+        leader->reply != nullptr ? leader->reply->n_margin_group : 0;
     int least = leader->margin - n_down;
     int margin = n_groups > 0 ? leader->margin : least;
 
@@ -257,7 +258,7 @@ struct repair_status status_repair(const struct cluster_status *status)
         const struct replica_status *leader = shard->leader;
 
         repair.n_unchecked_shards += !is_checked(status, leader);
-        if (leader != NULL && leader->n_repair > 0) {
+        if (leader != nullptr && leader->n_repair > 0) {
             repair.margin =
                 MIN(repair.margin, find_margin(status, leader, n_down));
             least = MIN(least, find_least_margin(status, leader));
@@ -267,7 +268,7 @@ struct repair_status status_repair(const struct cluster_status *status)
             repair.bytes_per_s += leader->repair_bytes_per_s;
             repair.left_s = MAX(estimate_left_s(leader), repair.left_s);
         }
-        if (leader != NULL) {
+        if (leader != nullptr) {
             add_outdated(leader->reply->outdated_policy, &repair);
             repair.n_searching_shards += leader->reply->searches_outdated;
             repair.n_narrow += leader->reply->n_narrow;

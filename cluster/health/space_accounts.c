@@ -95,7 +95,7 @@ static int survey_shard(struct leader_call *call,
         after = (struct object_id){ reply->after_session, reply->after_serial };
         accounts->preallocated += reply->reserved;
         accounts->has_trash |= reply->has_trash;
-        gabion__read_accounts_reply__free_unpacked(reply, NULL);
+        gabion__read_accounts_reply__free_unpacked(reply, nullptr);
     } while (rc == 0 && after.session != 0 && clock_mono_ms() < deadline_ms);
     survey->is_partial |= after.session != 0;
     return rc;
@@ -116,7 +116,7 @@ static int survey_shards(struct rpc_client *rpc,
         int64_t now_ms = clock_mono_ms();
         int rc = -EHOSTUNREACH;
 
-        if (leader != NULL && now_ms < deadline_ms + CALL_MS) {
+        if (leader != nullptr && now_ms < deadline_ms + CALL_MS) {
             accounts->backup_ms = MAX(accounts->backup_ms, leader->kept_ms);
             rc = survey_shard(
                 LEADER_CALL(rpc, status->map, .shard = i, .timeout_ms = CALL_MS,
@@ -136,7 +136,7 @@ static int survey_shards(struct rpc_client *rpc,
  * Errors: -ENOMEM */
 static int add_shared(struct survey *survey, const struct objio_policy *usual)
 {
-    struct object_span *spans = NULL;
+    struct object_span *spans = nullptr;
     size_t capacity = 0;
     size_t i = 0;
     int rc = 0;
@@ -208,7 +208,7 @@ static uint64_t add_nodes(const struct cluster_status *status,
     for (size_t i = 0; i < status->map->n_nodes; i++) {
         const Gabion__NodeStatsReply *reply = status->nodes[i].reply;
 
-        if (reply != NULL) {
+        if (reply != nullptr) {
             metadata += reply->metadata_bytes;
             blocks += reply->block_bytes;
             accounts->sizes[ACCOUNT_DEAD] += reply->dead_bytes;
@@ -278,7 +278,7 @@ int space_accounts_query(struct rpc_client *rpc,
                              ret_accounts);
     rc = add_shared(&survey, &status->map->policy);
     for (size_t i = 0; i < survey.n_shared; i++) {
-        protobuf_c_message_free_unpacked(&survey.shared[i].use->base, NULL);
+        protobuf_c_message_free_unpacked(&survey.shared[i].use->base, nullptr);
     }
     free(survey.shared);
     if (rc == 0 && !survey.has_reply && shard_rc != -EHOSTUNREACH) {

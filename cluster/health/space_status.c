@@ -74,7 +74,7 @@ static void add_if_low(const struct disk_uses *uses,
 {
     const struct disk_use *use = SEARCH(uses->list, uses->n, by_filesystem,
                                         .filesystem = disk->filesystem);
-    uint64_t used = use != NULL ? use->used : disk->total - disk->available;
+    uint64_t used = use != nullptr ? use->used : disk->total - disk->available;
 
     if (status_space_is_below(SPACE_VERY_LOW_PERCENT, disk->total, used,
                               disk->available)) {
@@ -209,9 +209,9 @@ static void assess_metadata(const struct cluster_status *status,
         }
         lacks_space =
             has_full && n_usable <= shard->n_replicas / 2 &&
-            (shard->leader == NULL ||
+            (shard->leader == nullptr ||
              is_metadata_full(status_node(status, shard->leader->node)));
-        n_failing += lacks_space || shard->leader == NULL;
+        n_failing += lacks_space || shard->leader == nullptr;
         disks->lacks_space |= lacks_space;
     }
     disks->writes = to_state(n_failing, status->n_shards);
@@ -232,7 +232,7 @@ struct space_status status_space_get(const struct cluster_status *status)
     for (size_t i = 0; i < status->n_shards; i++) {
         const struct replica_status *leader = status->shards[i].leader;
 
-        space.has_kept_data |= leader != NULL && leader->kept_size > 0;
+        space.has_kept_data |= leader != nullptr && leader->kept_size > 0;
     }
     assess_data(status, &space.data);
     assess_metadata(status, &space.metadata);

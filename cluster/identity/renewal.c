@@ -29,7 +29,7 @@ static int check(uint32_t node,
                  const struct key_request *key,
                  const char *certificates)
 {
-    struct identity *identity = NULL;
+    struct identity *identity = nullptr;
     struct errmsg msg = { "out of memory" };
     int rc = key_request_to_identity(key, certificates, &identity, &msg);
 
@@ -67,7 +67,7 @@ static int ask(const struct renewal *renewal,
     if (rc == 0) {
         rc = renewal->keep(renewal->context, key, reply->certificates);
     }
-    gabion__renew_reply__free_unpacked(reply, NULL);
+    gabion__renew_reply__free_unpacked(reply, nullptr);
     if (rc != 0 && rc != -ENOSYS) {
         log_debug("certificate renewal failed from=%s error=\"%s\"",
                   node->address, err_text(rc));
@@ -78,13 +78,13 @@ static int ask(const struct renewal *renewal,
 int renewal_request(const struct renewal *renewal,
                     const struct cluster_map *map)
 {
-    struct key_request *key = NULL;
+    struct key_request *key = nullptr;
     int rc = key_request_new(&key);
 
     if (rc == 0) {
         rc = -ENOSYS;
         for (size_t i = 0; i < map->n_nodes && rc != 0 &&
-                           (renewal->should_abort == NULL ||
+                           (renewal->should_abort == nullptr ||
                             !renewal->should_abort(renewal->context));
              i++) {
             rc = ask(renewal, &map->nodes[i], key);
@@ -137,9 +137,9 @@ struct identity *renewal_revert(struct renewal *renewal,
 {
     struct identity *replaced = renewal->replaced;
 
-    if (replaced == NULL || identity_is_in_date(current) ||
+    if (replaced == nullptr || identity_is_in_date(current) ||
         !identity_is_in_date(replaced)) {
-        return NULL;
+        return nullptr;
     }
     log_warn("the time has changed and the certificate is not valid, returning "
              "to the previous one");

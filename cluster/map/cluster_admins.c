@@ -27,7 +27,7 @@ const struct cluster_admin *cluster_admins_find(const struct cluster_map *map,
 
     return map->n_admins > 0 ? bsearch(&key, map->admins, map->n_admins,
                                        sizeof *map->admins, compare_key)
-                             : NULL;
+                             : nullptr;
 }
 
 bool cluster_admins_is_revoked(const struct cluster_map *map,
@@ -36,8 +36,8 @@ bool cluster_admins_is_revoked(const struct cluster_map *map,
 {
     const struct cluster_admin *admin = cluster_admins_find(map, name, serial);
 
-    return admin != NULL ? admin->is_revoked
-                         : cluster_admins_find(map, name, "") != NULL;
+    return admin != nullptr ? admin->is_revoked
+                            : cluster_admins_find(map, name, "") != nullptr;
 }
 
 int cluster_admins_compare(const Gabion__AdminIdentity *a,
@@ -71,17 +71,17 @@ static Gabion__AdminIdentity *copy_entry(const Gabion__AdminIdentity *entry)
 {
     Gabion__AdminIdentity *copy = malloc(sizeof *copy);
 
-    if (copy == NULL) {
-        return NULL;
+    if (copy == nullptr) {
+        return nullptr;
     }
     gabion__admin_identity__init(copy);
     copy->name = strdup(entry->name);
     copy->serial = strdup(entry->serial);
     copy->ends_s = entry->ends_s;
     copy->revoked = entry->revoked;
-    if (copy->name == NULL || copy->serial == NULL) {
-        gabion__admin_identity__free_unpacked(copy, NULL);
-        return NULL;
+    if (copy->name == nullptr || copy->serial == nullptr) {
+        gabion__admin_identity__free_unpacked(copy, nullptr);
+        return nullptr;
     }
     return copy;
 }
@@ -94,12 +94,12 @@ int cluster_admins_insert(Gabion__ClusterMap *message,
         reallocarray(message->admin, i + 1, sizeof(void *));
     Gabion__AdminIdentity *copy;
 
-    if (list == NULL) {
+    if (list == nullptr) {
         return -ENOMEM;
     }
     message->admin = list;
     copy = copy_entry(entry);
-    if (copy == NULL) {
+    if (copy == nullptr) {
         return -ENOMEM;
     }
     for (; i > 0 && cluster_admins_compare(list[i - 1], copy) > 0; i--) {
@@ -135,7 +135,7 @@ int cluster_admins_decode(const Gabion__ClusterMap *message,
                           struct cluster_map *map)
 {
     map->admins = calloc(message->n_admin + 1, sizeof *map->admins);
-    if (map->admins == NULL) {
+    if (map->admins == nullptr) {
         return -ENOMEM;
     }
     for (size_t i = 0; i < message->n_admin; i++) {

@@ -15,29 +15,29 @@ const char *cluster_aliases_find(const struct cluster_map *map, uint64_t id)
             return map->aliases[i].name;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static int append(Gabion__ClusterMap *message, uint64_t id, const char *name)
 {
     Gabion__UserAlias **all =
         reallocarray(message->alias, message->n_alias + 1, sizeof(void *));
-    Gabion__UserAlias *alias = all != NULL ? malloc(sizeof *alias) : NULL;
+    Gabion__UserAlias *alias = all != nullptr ? malloc(sizeof *alias) : nullptr;
 
-    message->alias = all != NULL ? all : message->alias;
-    if (alias == NULL) {
+    message->alias = all != nullptr ? all : message->alias;
+    if (alias == nullptr) {
         return -ENOMEM;
     }
     gabion__user_alias__init(alias);
     alias->id = id;
     alias->name = strdup(name);
     all[message->n_alias++] = alias;
-    return alias->name != NULL ? 0 : -ENOMEM;
+    return alias->name != nullptr ? 0 : -ENOMEM;
 }
 
 static void remove_at(Gabion__ClusterMap *message, size_t index)
 {
-    gabion__user_alias__free_unpacked(message->alias[index], NULL);
+    gabion__user_alias__free_unpacked(message->alias[index], nullptr);
     message->alias[index] = message->alias[--message->n_alias];
 }
 
@@ -80,7 +80,7 @@ int cluster_aliases_change(Gabion__ClusterMap *message,
 void cluster_aliases_remove(Gabion__ClusterMap *message, const char *name)
 {
     for (size_t i = message->n_alias; i-- > 0;) {
-        if (name == NULL || strcmp(message->alias[i]->name, name) == 0) {
+        if (name == nullptr || strcmp(message->alias[i]->name, name) == 0) {
             remove_at(message, i);
         }
     }
@@ -90,7 +90,7 @@ int cluster_aliases_decode(const Gabion__ClusterMap *message,
                            struct cluster_map *map)
 {
     map->aliases = calloc(message->n_alias + 1, sizeof *map->aliases);
-    if (map->aliases == NULL) {
+    if (map->aliases == nullptr) {
         return -ENOMEM;
     }
     for (size_t i = 0; i < message->n_alias; i++) {

@@ -19,7 +19,7 @@ Gabion__ClassTable *cluster_classes_find(const Gabion__ClusterMap *message,
             return message->class_table[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 uint32_t cluster_classes_n_assigned(const struct cluster_map *map,
@@ -109,10 +109,10 @@ uint32_t *cluster_classes_copy_table(const struct placement *placement,
         (size_t)placement_n_partitions(placement) * placement_width(placement);
     uint32_t *table = malloc(n * sizeof *table);
 
-    *ret_n = table != NULL ? n : 0;
-    return table != NULL
+    *ret_n = table != nullptr ? n : 0;
+    return table != nullptr
                ? memcpy(table, placement_table(placement), n * sizeof *table)
-               : NULL;
+               : nullptr;
 }
 
 static int encode_codings(const struct cluster_class *class,
@@ -120,7 +120,7 @@ static int encode_codings(const struct cluster_class *class,
 {
     table->coding =
         calloc((size_t)EC_K_MAX * (EC_M_MAX + 1), sizeof *table->coding);
-    if (table->coding == NULL) {
+    if (table->coding == nullptr) {
         return -ENOMEM;
     }
     for (uint32_t k = 1; k <= EC_K_MAX; k++) {
@@ -142,7 +142,7 @@ static int encode_table(const struct cluster_map *map,
         placement_of_class(map->placement, disk_class);
     Gabion__ClassTable *table = wire_new(&gabion__class_table__descriptor);
 
-    if (table == NULL) {
+    if (table == nullptr) {
         return -ENOMEM;
     }
     message->class_table[message->n_class_table++] = table;
@@ -152,7 +152,7 @@ static int encode_table(const struct cluster_map *map,
     table->placement_width = placement_width(placement);
     table->placement =
         cluster_classes_copy_table(placement, &table->n_placement);
-    return table->placement != NULL
+    return table->placement != nullptr
                ? encode_codings(&map->classes[disk_class], table)
                : -ENOMEM;
 }
@@ -165,7 +165,7 @@ int cluster_classes_encode(const struct cluster_map *map,
     message->client_level = map->client_level;
     message->hot_tier = calloc(map->n_hot_tiers + 1, sizeof *message->hot_tier);
     message->class_table = calloc(DISK_CLASSES, sizeof(void *));
-    if (message->hot_tier == NULL || message->class_table == NULL) {
+    if (message->hot_tier == nullptr || message->class_table == nullptr) {
         return -ENOMEM;
     }
     for (size_t i = 0; i < map->n_hot_tiers; i++) {

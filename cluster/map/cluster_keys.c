@@ -27,12 +27,12 @@ const Gabion__DataKey *cluster_keys_find(const Gabion__ClusterMap *message,
             return key_at(message, i);
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 const Gabion__DataKey *cluster_keys_newest(const Gabion__ClusterMap *message)
 {
-    return count(message) > 0 ? key_at(message, count(message) - 1) : NULL;
+    return count(message) > 0 ? key_at(message, count(message) - 1) : nullptr;
 }
 
 int cluster_keys_append(Gabion__ClusterMap *message,
@@ -43,10 +43,10 @@ int cluster_keys_append(Gabion__ClusterMap *message,
         is_extended ? &message->extended_key : &message->key;
     size_t *n = is_extended ? &message->n_extended_key : &message->n_key;
     Gabion__DataKey **all = reallocarray(*list, *n + 1, sizeof(void *));
-    Gabion__DataKey *added = all != NULL ? malloc(sizeof *added) : NULL;
+    Gabion__DataKey *added = all != nullptr ? malloc(sizeof *added) : nullptr;
 
-    *list = all != NULL ? all : *list;
-    if (added == NULL) {
+    *list = all != nullptr ? all : *list;
+    if (added == nullptr) {
         return -ENOMEM;
     }
     gabion__data_key__init(added);
@@ -88,7 +88,7 @@ int cluster_keys_decode(const Gabion__ClusterMap *message,
                         struct cluster_map *map)
 {
     map->keys = calloc(count(message) + 1, sizeof *map->keys);
-    if (map->keys == NULL) {
+    if (map->keys == nullptr) {
         return -ENOMEM;
     }
     for (size_t i = 0; i < count(message); i++) {

@@ -26,7 +26,7 @@ static int decode_nodes(const Gabion__ClusterMap *message,
                         struct cluster_map *map)
 {
     map->nodes = calloc(message->n_node, sizeof *map->nodes);
-    if (map->nodes == NULL) {
+    if (map->nodes == nullptr) {
         return -ENOMEM;
     }
     for (size_t i = 0; i < message->n_node; i++) {
@@ -50,7 +50,7 @@ static int decode_nodes(const Gabion__ClusterMap *message,
         node->is_crowded = from->is_crowded;
         node->maintenance_until_ms = from->maintenance_until_ms;
         node->address = strdup(from->address);
-        if (node->address == NULL) {
+        if (node->address == nullptr) {
             return -ENOMEM;
         }
     }
@@ -97,7 +97,7 @@ static int decode_confines(const Gabion__Confines *from,
     map->has_confined = true;
     map->first_sessions[from->number] = from->first_session;
     map->realm_parent[from->number] = (uint16_t)ret_confines->above;
-    return ret_confines->path != NULL ? 0 : -ENOMEM;
+    return ret_confines->path != nullptr ? 0 : -ENOMEM;
 }
 
 static int decode_s3_user(const Gabion__S3User *from,
@@ -114,9 +114,9 @@ static int decode_s3_user(const Gabion__S3User *from,
         memcpy(ret_user->import.sealed, from->sealed_secret.data,
                from->sealed_secret.len);
     }
-    if (from->identity != NULL) {
+    if (from->identity != nullptr) {
         ret_user->identity = wire_clone(&from->identity->base);
-        return ret_user->identity != NULL ? 0 : -ENOMEM;
+        return ret_user->identity != nullptr ? 0 : -ENOMEM;
     }
     return 0;
 }
@@ -127,7 +127,7 @@ static int decode_clients(const Gabion__ClusterMap *message,
     int rc = 0;
 
     map->clients = calloc(message->n_client + 1, sizeof *map->clients);
-    if (map->clients == NULL) {
+    if (map->clients == nullptr) {
         return -ENOMEM;
     }
     for (size_t i = 0; i < message->n_client && rc == 0; i++) {
@@ -137,16 +137,16 @@ static int decode_clients(const Gabion__ClusterMap *message,
         client->id = from->id;
         client->is_removed = from->removed;
         (void)snprintf(client->name, sizeof client->name, "%s", from->name);
-        if (from->limits != NULL) {
+        if (from->limits != nullptr) {
             client->limits.ops = from->limits->ops;
             client->limits.bytes = from->limits->bytes;
             map->has_limited = map->has_limited || from->limits->ops != 0 ||
                                from->limits->bytes != 0;
         }
-        if (from->s3 != NULL) {
+        if (from->s3 != nullptr) {
             rc = decode_s3_user(from->s3, &client->s3);
         }
-        if (rc == 0 && from->confines != NULL) {
+        if (rc == 0 && from->confines != nullptr) {
             rc = decode_confines(from->confines, map, &client->confines);
         }
     }
@@ -158,7 +158,7 @@ static int decode_shards(const Gabion__ClusterMap *message,
                          struct cluster_map *map)
 {
     map->shards = calloc(message->n_shard, sizeof *map->shards);
-    if (map->shards == NULL) {
+    if (map->shards == nullptr) {
         return -ENOMEM;
     }
     for (size_t i = 0; i < message->n_shard; i++) {
@@ -251,7 +251,7 @@ int cluster_map_decode(const Gabion__ClusterMap *message,
         return -EINVAL;
     }
     map = calloc(1, sizeof *map);
-    if (map == NULL) {
+    if (map == nullptr) {
         return -ENOMEM;
     }
     map->refs = 1;
@@ -304,7 +304,7 @@ static void *duplicate(const void *data, size_t size)
 {
     void *copy = malloc(size);
 
-    return copy != NULL ? memcpy(copy, data, size) : NULL;
+    return copy != nullptr ? memcpy(copy, data, size) : nullptr;
 }
 
 int cluster_map_name_zone(Gabion__Node *node, const char *name)
@@ -315,7 +315,7 @@ int cluster_map_name_zone(Gabion__Node *node, const char *name)
         return 0;
     }
     copy = strdup(name);
-    if (copy == NULL) {
+    if (copy == nullptr) {
         return -ENOMEM;
     }
     if (node->zone_name != protobuf_c_empty_string) {
@@ -329,14 +329,14 @@ static int encode_nodes(const struct cluster_map *map,
                         Gabion__ClusterMap *message)
 {
     message->node = calloc(map->n_nodes, sizeof(void *));
-    if (message->node == NULL) {
+    if (message->node == nullptr) {
         return -ENOMEM;
     }
     for (size_t i = 0; i < map->n_nodes; i++) {
         Gabion__Node *node = wire_new(&gabion__node__descriptor);
         char *address = strdup(map->nodes[i].address);
 
-        if (node == NULL || address == NULL) {
+        if (node == nullptr || address == nullptr) {
             free(node);
             free(address);
             return -ENOMEM;
@@ -371,10 +371,10 @@ static Gabion__Confines *encode_confines(
     Gabion__Confines *message = wire_new(&gabion__confines__descriptor);
     char *path = strdup(confines->path);
 
-    if (message == NULL || path == NULL) {
+    if (message == nullptr || path == nullptr) {
         free(message);
         free(path);
-        return NULL;
+        return nullptr;
     }
     message->number = confines->number;
     message->path = path;
@@ -391,7 +391,7 @@ static int encode_s3_user(const struct cluster_s3_user *user,
                           Gabion__Client *client)
 {
     client->s3 = wire_new(&gabion__s3_user__descriptor);
-    if (client->s3 == NULL) {
+    if (client->s3 == nullptr) {
         return -ENOMEM;
     }
     client->s3->uid = user->uid;
@@ -399,20 +399,20 @@ static int encode_s3_user(const struct cluster_s3_user *user,
     client->s3->owns_client = user->owns_client;
     if (user->import.id[0] != '\0') {
         client->s3->imported_key = strdup(user->import.id);
-        if (client->s3->imported_key == NULL ||
+        if (client->s3->imported_key == nullptr ||
             wire_copy(&client->s3->sealed_secret, user->import.sealed,
                       sizeof user->import.sealed) != 0) {
             return -ENOMEM;
         }
     }
-    if (user->identity != NULL) {
+    if (user->identity != nullptr) {
         client->s3->identity = wire_clone(&user->identity->base);
-        if (client->s3->identity == NULL) {
+        if (client->s3->identity == nullptr) {
             return -ENOMEM;
         }
     }
     client->s3->access_key = strdup(user->access_key);
-    return client->s3->access_key != NULL ? 0 : -ENOMEM;
+    return client->s3->access_key != nullptr ? 0 : -ENOMEM;
 }
 
 static int encode_client(const struct cluster_client_entry *client,
@@ -420,19 +420,19 @@ static int encode_client(const struct cluster_client_entry *client,
 {
     Gabion__Client *added = wire_new(&gabion__client__descriptor);
 
-    if (added == NULL) {
+    if (added == nullptr) {
         return -ENOMEM;
     }
     message->client[message->n_client++] = added;
     added->id = client->id;
     added->removed = client->is_removed;
     added->name = strdup(client->name);
-    if (added->name == NULL) {
+    if (added->name == nullptr) {
         return -ENOMEM;
     }
     if (client->limits.ops != 0 || client->limits.bytes != 0) {
         added->limits = wire_new(&gabion__client_limits__descriptor);
-        if (added->limits == NULL) {
+        if (added->limits == nullptr) {
             return -ENOMEM;
         }
         added->limits->ops = client->limits.ops;
@@ -444,7 +444,7 @@ static int encode_client(const struct cluster_client_entry *client,
     }
     if (client->confines.number != 0) {
         added->confines = encode_confines(&client->confines);
-        return added->confines != NULL ? 0 : -ENOMEM;
+        return added->confines != nullptr ? 0 : -ENOMEM;
     }
     return 0;
 }
@@ -455,7 +455,7 @@ static int encode_clients(const struct cluster_map *map,
     int rc = 0;
 
     message->client = calloc(map->n_clients + 1, sizeof(void *));
-    if (message->client == NULL) {
+    if (message->client == nullptr) {
         return -ENOMEM;
     }
     for (size_t i = 0; i < map->n_clients && rc == 0; i++) {
@@ -478,7 +478,8 @@ static int encode_initial_replicas(const struct cluster_shard *shard,
     added->n_initial_replica_id = n;
     added->initial_replica_id = duplicate(
         shard->initial_replica_ids, n * sizeof *shard->initial_replica_ids);
-    return added->initial_replica != NULL && added->initial_replica_id != NULL
+    return added->initial_replica != nullptr &&
+                   added->initial_replica_id != nullptr
                ? 0
                : -ENOMEM;
 }
@@ -489,7 +490,7 @@ static int encode_shard(const struct cluster_shard *shard,
     Gabion__Shard *added = wire_new(&gabion__shard__descriptor);
     size_t n = shard->n_replicas;
 
-    if (added == NULL) {
+    if (added == nullptr) {
         return -ENOMEM;
     }
     message->shard[message->n_shard++] = added;
@@ -498,14 +499,15 @@ static int encode_shard(const struct cluster_shard *shard,
     added->last_slot = shard->last_slot;
     added->n_replica = n;
     added->replica = duplicate(shard->replicas, n * sizeof *shard->replicas);
-    if (added->replica == NULL || encode_initial_replicas(shard, added) != 0) {
+    if (added->replica == nullptr ||
+        encode_initial_replicas(shard, added) != 0) {
         return -ENOMEM;
     }
     if (cluster_shard_has_ids(shard)) {
         added->n_replica_id = n;
         added->replica_id =
             duplicate(shard->replica_ids, n * sizeof *shard->replica_ids);
-        return added->replica_id != NULL ? 0 : -ENOMEM;
+        return added->replica_id != nullptr ? 0 : -ENOMEM;
     }
     return 0;
 }
@@ -514,7 +516,7 @@ static int encode_shards(const struct cluster_map *map,
                          Gabion__ClusterMap *message)
 {
     message->shard = calloc(map->n_shards, sizeof(void *));
-    if (message->shard == NULL) {
+    if (message->shard == nullptr) {
         return -ENOMEM;
     }
     for (size_t i = 0; i < map->n_shards; i++) {
@@ -534,7 +536,7 @@ static int encode_evicted(const struct cluster_map *map,
     message->n_evicted = map->n_evicted;
     message->evicted =
         duplicate(map->evicted, map->n_evicted * sizeof *map->evicted);
-    return message->evicted != NULL ? 0 : -ENOMEM;
+    return message->evicted != nullptr ? 0 : -ENOMEM;
 }
 
 static int encode_mirrored(const struct cluster_map *map,
@@ -545,7 +547,7 @@ static int encode_mirrored(const struct cluster_map *map,
     }
     message->mirrored = calloc(MAP_CLIENTS_MAX, sizeof *message->mirrored);
     message->draining = calloc(MAP_CLIENTS_MAX, sizeof *message->draining);
-    if (message->mirrored == NULL || message->draining == NULL) {
+    if (message->mirrored == nullptr || message->draining == nullptr) {
         return -ENOMEM;
     }
     for (uint32_t realm = 1; realm <= MAP_CLIENTS_MAX; realm++) {
@@ -565,16 +567,16 @@ static int encode_placement(const struct cluster_map *map,
     message->placement_width = placement_width(map->placement);
     message->placement =
         cluster_classes_copy_table(map->placement, &message->n_placement);
-    return message->placement != NULL ? cluster_classes_encode(map, message)
-                                      : -ENOMEM;
+    return message->placement != nullptr ? cluster_classes_encode(map, message)
+                                         : -ENOMEM;
 }
 
 Gabion__ClusterMap *cluster_map_encode(const struct cluster_map *map)
 {
     Gabion__ClusterMap *message = wire_new(&gabion__cluster_map__descriptor);
 
-    if (message == NULL) {
-        return NULL;
+    if (message == nullptr) {
+        return nullptr;
     }
     message->id = map->id;
     message->version = map->version;
@@ -586,7 +588,7 @@ Gabion__ClusterMap *cluster_map_encode(const struct cluster_map *map)
     message->min_replicas = map->n_replicas_min;
     cluster_settings_encode(map, message);
     message->policy = wire_new(&gabion__policy__descriptor);
-    if (message->policy == NULL || encode_nodes(map, message) != 0 ||
+    if (message->policy == nullptr || encode_nodes(map, message) != 0 ||
         encode_clients(map, message) != 0 || encode_shards(map, message) != 0 ||
         cluster_keys_encode(map, message) != 0 ||
         encode_evicted(map, message) != 0 ||
@@ -596,8 +598,8 @@ Gabion__ClusterMap *cluster_map_encode(const struct cluster_map *map)
         cluster_aliases_encode(map, message) != 0 ||
         cluster_s3_encode_removed(map, message) != 0 ||
         encode_placement(map, message) != 0) {
-        gabion__cluster_map__free_unpacked(message, NULL);
-        return NULL;
+        gabion__cluster_map__free_unpacked(message, nullptr);
+        return nullptr;
     }
     message->policy->k = map->policy.k;
     message->policy->m = map->policy.m;
@@ -616,7 +618,7 @@ struct cluster_map *cluster_map_ref(struct cluster_map *map)
 
 void cluster_map_unref(struct cluster_map *map)
 {
-    if (map == NULL ||
+    if (map == nullptr ||
         __atomic_sub_fetch(&map->refs, 1, __ATOMIC_ACQ_REL) > 0) {
         return;
     }
@@ -626,12 +628,13 @@ void cluster_map_unref(struct cluster_map *map)
     free(map->nodes);
     for (size_t i = 0; i < map->n_clients; i++) {
         free(map->clients[i].confines.path);
-        gabion__s3_identity__free_unpacked(map->clients[i].s3.identity, NULL);
+        gabion__s3_identity__free_unpacked(map->clients[i].s3.identity,
+                                           nullptr);
     }
     free(map->clients);
     free(map->admins);
     free(map->aliases);
-    gabion__removed_copies__free_unpacked(map->removed_copies, NULL);
+    gabion__removed_copies__free_unpacked(map->removed_copies, nullptr);
     free(map->keys);
     free(map->shards);
     placement_unref(map->placement);

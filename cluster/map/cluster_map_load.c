@@ -47,7 +47,7 @@ static int set_id(const struct setting_input *input)
     size_t n_digits = strspn(input->text, "0123456789abcdefABCDEF");
 
     if (n_digits == ID_DIGITS && input->text[n_digits] == '\0') {
-        conf->draft.id = strtoull(input->text, NULL, 16);
+        conf->draft.id = strtoull(input->text, nullptr, 16);
     }
     if (conf->draft.id == 0) {
         return setting_refuse(input, "a nonzero number of 16 hex digits");
@@ -145,7 +145,8 @@ static int set_address(const struct setting_input *input)
     for (size_t i = 0; i < conf->n_nodes && rc == 0; i++) {
         const struct cluster_node *other = &conf->nodes[i];
 
-        if (other != node && other->address != NULL && !conf->is_replaced[i] &&
+        if (other != node && other->address != nullptr &&
+            !conf->is_replaced[i] &&
             strcmp(other->address, node->address) == 0) {
             errmsg_set(input->msg,
                        "node %" PRIu32 " already has the address %s", other->id,
@@ -215,12 +216,12 @@ static const struct setting fixed_rows[] = {
     SETTING_OTHER("unit", set_unit, "SIZE", "256K",
         "the size of a full block: a multiple of 4K, up to 1M"),
     SETTING_NUMBER("min_write", draft.policy.min_write, setting_count,
-        1, EC_BLOCKS_MAX, NULL,
+        1, EC_BLOCKS_MAX, nullptr,
         "how many blocks of a stripe must be stored for a write to succeed; "
         "by default K+1"),
     SETTING_NUMBER("shards", n_shards, setting_count, 1, SHARDS_MAX, "16",
         "the number of metadata shards; gabion shards grow adds more later"),
-    SETTING_OTHER("replicas", set_replicas, "N", NULL,
+    SETTING_OTHER("replicas", set_replicas, "N", nullptr,
         "the number of replicas of each shard, which must be odd; by default "
         "2M+1, if there are enough nodes"),
 };
@@ -229,15 +230,15 @@ static const struct setting node_rows[] = {
     SETTING_OTHER("address", set_address, "HOST[:PORT]", setting_required,
         "where other nodes and mounts reach the node; the default port is "
         "7700"),
-    SETTING_OTHER("replaces", set_replaces, "ID", NULL,
+    SETTING_OTHER("replaces", set_replaces, "ID", nullptr,
         "a removed node whose address this node has; gabion node join writes "
         "this key before the address"),
-    SETTING_OTHER("zone", set_zone, "ZONE", NULL,
+    SETTING_OTHER("zone", set_zone, "ZONE", nullptr,
         "the node's failure domain above its host, such as a rack: a name or a "
         "number. The blocks of a stripe are spread over the zones, and over "
         "the hosts of each zone. With 'none' or 0, and by default, the host is "
         "the only failure domain"),
-    SETTING_OTHER("weight", set_weight, "WEIGHT", NULL,
+    SETTING_OTHER("weight", set_weight, "WEIGHT", nullptr,
         "the node's share of the data, relative to the other weights. A size "
         "such as 4T counts as its number of GiB, and 'auto' follows the size "
         "of the disk. The default is 100 if any node has a plain number, "
@@ -297,7 +298,7 @@ static int complete(struct cluster_conf *conf,
         return -EINVAL;
     }
     for (size_t i = 0; i < conf->n_nodes; i++) {
-        if (conf->nodes[i].address == NULL) {
+        if (conf->nodes[i].address == nullptr) {
             errmsg_set(msg, "%s: section [node %" PRIu32 "] has no address",
                        path, conf->nodes[i].id);
             return -EINVAL;
@@ -333,7 +334,7 @@ static int place_in_turn(const struct cluster_conf *conf,
     uint32_t *table = calloc(n, sizeof *table);
     int rc;
 
-    if (table == NULL) {
+    if (table == nullptr) {
         return -ENOMEM;
     }
     for (size_t i = 0; i < n; i++) {
@@ -380,7 +381,7 @@ static int make_map(struct cluster_conf *conf,
                     struct errmsg *msg)
 {
     struct cluster_map *draft = &conf->draft;
-    Gabion__ClusterMap *message = NULL;
+    Gabion__ClusterMap *message = nullptr;
     int rc = place(conf, draft);
 
     draft->version = 1;
@@ -388,8 +389,8 @@ static int make_map(struct cluster_conf *conf,
     draft->n_nodes = conf->n_nodes;
     if (rc == 0) {
         message = cluster_map_encode(draft);
-        rc = message != NULL ? cluster_map_decode(message, ret_map, msg)
-                             : -ENOMEM;
+        rc = message != nullptr ? cluster_map_decode(message, ret_map, msg)
+                                : -ENOMEM;
     }
     for (size_t i = 0; i < conf->n_nodes && rc == 0; i++) {
         struct cluster_map *map = *ret_map;
@@ -398,7 +399,7 @@ static int make_map(struct cluster_conf *conf,
 
         map->nodes[index].wants_disk_weight = conf->nodes[i].wants_disk_weight;
     }
-    gabion__cluster_map__free_unpacked(message, NULL);
+    gabion__cluster_map__free_unpacked(message, nullptr);
     placement_unref(draft->placement);
     free(draft->shards);
     return rc;
@@ -413,7 +414,7 @@ static int load(const char *path,
     struct errmsg why = { "" };
     int rc;
 
-    if (conf == NULL) {
+    if (conf == nullptr) {
         errmsg_set(msg, "%s: %s", path, err_text(ENOMEM));
         return -ENOMEM;
     }
@@ -472,5 +473,5 @@ char *cluster_map_print_added(const struct cluster_map *conf,
     return asprintf(&text, "\n[node %" PRIu32 "]\n%saddress = %s\n", node,
                     replaces, address) >= 0
                ? text
-               : NULL;
+               : nullptr;
 }

@@ -26,7 +26,7 @@ bool cluster_reuse_is_removed(const struct cluster_map *map, uint64_t id)
 {
     const struct cluster_client_entry *client = cluster_map_client(map, id);
 
-    if (client != NULL) {
+    if (client != nullptr) {
         return client->is_removed;
     }
     return id_list_has64(map->forgotten, map->n_forgotten, id) ||
@@ -120,7 +120,7 @@ static bool is_tree(const Gabion__ClusterMap *message)
     for (size_t i = 0; i < message->n_client; i++) {
         const Gabion__Confines *confines = message->client[i]->confines;
 
-        if (confines == NULL) {
+        if (confines == nullptr) {
             continue;
         }
         for (uint32_t up = cluster_reuse_above(confines); up != 0;
@@ -171,7 +171,7 @@ int cluster_reuse_encode(const struct cluster_map *map,
     message->reuses = calloc(n + 1, sizeof *message->reuses);
     message->forgotten =
         calloc(map->n_forgotten + 1, sizeof *message->forgotten);
-    if (message->reuses == NULL || message->forgotten == NULL) {
+    if (message->reuses == nullptr || message->forgotten == nullptr) {
         return -ENOMEM;
     }
     message->n_reuses = n;
@@ -182,7 +182,7 @@ int cluster_reuse_encode(const struct cluster_map *map,
     for (size_t i = 0; i < message->n_client; i++) {
         Gabion__Confines *confines = message->client[i]->confines;
 
-        if (confines != NULL) {
+        if (confines != nullptr) {
             confines->first_session = map->first_sessions[confines->number];
         }
     }

@@ -11,7 +11,7 @@
 /* The index of a key, or SIZE_MAX. */
 static size_t find_key(const Gabion__RemovedCopies *all, const char *id)
 {
-    for (size_t i = 0; all != NULL && i < all->n_key; i++) {
+    for (size_t i = 0; all != nullptr && i < all->n_key; i++) {
         if (strcmp(all->key[i]->access_key, id) == 0) {
             return i;
         }
@@ -24,12 +24,12 @@ const Gabion__S3Key *cluster_revoked_find_key(const Gabion__RemovedCopies *all,
 {
     size_t index = find_key(all, id);
 
-    return index != SIZE_MAX ? all->key[index] : NULL;
+    return index != SIZE_MAX ? all->key[index] : nullptr;
 }
 
 bool cluster_revoked_has_user(const Gabion__RemovedCopies *all, uint64_t id)
 {
-    for (size_t i = 0; all != NULL && id != 0 && i < all->n_user; i++) {
+    for (size_t i = 0; all != nullptr && id != 0 && i < all->n_user; i++) {
         if (all->user[i]->id == id) {
             return true;
         }
@@ -40,7 +40,7 @@ bool cluster_revoked_has_user(const Gabion__RemovedCopies *all, uint64_t id)
 bool cluster_revoked_has_name(const Gabion__RemovedCopies *all,
                               const char *name)
 {
-    for (size_t i = 0; all != NULL && i < all->n_user; i++) {
+    for (size_t i = 0; all != nullptr && i < all->n_user; i++) {
         if (strcmp(all->user[i]->name, name) == 0) {
             return true;
         }
@@ -84,7 +84,7 @@ bool cluster_revoked_is_valid(const Gabion__RemovedCopies *all)
 static Gabion__RemovedCopies *get_lists(Gabion__ClusterMap *message)
 {
     assert(message->feature_level >= FEATURE_LEVEL_REVOKED_KEYS);
-    if (message->removed_copies == NULL) {
+    if (message->removed_copies == nullptr) {
         message->removed_copies = wire_new(&gabion__removed_copies__descriptor);
     }
     return message->removed_copies;
@@ -98,18 +98,18 @@ static int append(void *field, size_t *n, const ProtobufCMessage *entry)
     assert(*n <= CLUSTER_REVOKED_MAX);
     memcpy(&list, field, sizeof list);
     list = reallocarray(list, *n + 1, sizeof(void *));
-    if (list == NULL) {
+    if (list == nullptr) {
         return -ENOMEM;
     }
     memcpy(field, &list, sizeof list);
     list[*n] = wire_clone(entry);
-    if (list[*n] == NULL) {
+    if (list[*n] == nullptr) {
         return -ENOMEM;
     }
     if (*n < CLUSTER_REVOKED_MAX) {
         ++*n;
     } else {
-        protobuf_c_message_free_unpacked(list[0], NULL);
+        protobuf_c_message_free_unpacked(list[0], nullptr);
         memmove(list, list + 1, *n * sizeof(void *));
     }
     return 0;
@@ -130,7 +130,7 @@ static int add_key(Gabion__RemovedCopies *all, const Gabion__S3Key *key)
             !cluster_revoked_has_pair(key)) {
             return -EALREADY;
         }
-        gabion__s3_key__free_unpacked(all->key[index], NULL);
+        gabion__s3_key__free_unpacked(all->key[index], nullptr);
         memmove(all->key + index, all->key + index + 1,
                 (--all->n_key - index) * sizeof(void *));
     }
@@ -159,7 +159,7 @@ int cluster_revoked_add_user(Gabion__ClusterMap *message,
     if (message->feature_level < FEATURE_LEVEL_REVOKED_KEYS) {
         return 0;
     }
-    return get_lists(message) == NULL ||
+    return get_lists(message) == nullptr ||
                    add_user(message->removed_copies, id, name) == -ENOMEM
                ? -ENOMEM
                : 0;
@@ -180,9 +180,9 @@ static int drop_alias(Gabion__ClusterMap *message, uint64_t id)
 /* A *credential* is a key or a web identity. `user` may be NULL. */
 static size_t count_credentials(const Gabion__S3User *user)
 {
-    return user != NULL && user->identity != NULL
+    return user != nullptr && user->identity != nullptr
                ? user->identity->n_key + user->identity->n_web
-               : user != NULL;
+               : user != nullptr;
 }
 
 static Gabion__S3Key get_credential(const Gabion__S3User *user, size_t index)
@@ -191,7 +191,7 @@ static Gabion__S3Key get_credential(const Gabion__S3User *user, size_t index)
     Gabion__S3Key key;
 
     gabion__s3_key__init(&key);
-    if (identity == NULL) {
+    if (identity == nullptr) {
         key.access_key = user->access_key;
         key.imported_key = user->imported_key;
         key.sealed_secret = user->sealed_secret;
@@ -223,7 +223,7 @@ static int track_removal(Gabion__ClusterMap *message,
     int rc =
         cluster_revoked_add_user(message, stays ? 0 : client->id, client->name);
 
-    if (rc != 0 || identity == NULL || identity->source_id == 0) {
+    if (rc != 0 || identity == nullptr || identity->source_id == 0) {
         return rc;
     }
     rc = cluster_revoked_add_user(message, identity->source_id, client->name);
@@ -239,7 +239,7 @@ int cluster_revoked_track(Gabion__ClusterMap *message,
                           const Gabion__Client *client,
                           const Gabion__ChangeS3User *change)
 {
-    const Gabion__S3User *next = change != NULL ? change->user : NULL;
+    const Gabion__S3User *next = change != nullptr ? change->user : nullptr;
 
     for (size_t i = 0; i < count_credentials(next); i++) {
         const char *id = get_credential(next, i).access_key;
@@ -250,19 +250,20 @@ int cluster_revoked_track(Gabion__ClusterMap *message,
         }
     }
     if (message->feature_level < FEATURE_LEVEL_REVOKED_KEYS ||
-        client->s3 == NULL || (change != NULL && change->is_copying)) {
+        client->s3 == nullptr || (change != nullptr && change->is_copying)) {
         return 0;
     }
     for (size_t i = 0; i < count_credentials(client->s3); i++) {
         const Gabion__S3Key key = get_credential(client->s3, i);
 
         if (!has_credential(next, key.access_key) &&
-            (get_lists(message) == NULL ||
+            (get_lists(message) == nullptr ||
              add_key(message->removed_copies, &key) == -ENOMEM)) {
             return -ENOMEM;
         }
     }
-    return next == NULL ? track_removal(message, client, change != NULL) : 0;
+    return next == nullptr ? track_removal(message, client, change != nullptr)
+                           : 0;
 }
 
 int cluster_revoked_merge(Gabion__ClusterMap *message,
@@ -278,7 +279,7 @@ int cluster_revoked_merge(Gabion__ClusterMap *message,
         return -EINVAL;
     }
     all = get_lists(message);
-    if (all == NULL) {
+    if (all == nullptr) {
         return -ENOMEM;
     }
     /* If not all fit, the oldest are left out. */

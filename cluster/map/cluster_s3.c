@@ -18,8 +18,8 @@ bool cluster_s3_is_user(const struct cluster_client_entry *client)
 
 size_t cluster_s3_count_keys(const struct cluster_s3_user *user)
 {
-    return user->identity != NULL ? user->identity->n_key
-                                  : user->access_key[0] != '\0';
+    return user->identity != nullptr ? user->identity->n_key
+                                     : user->access_key[0] != '\0';
 }
 
 Gabion__S3Key cluster_s3_key(const struct cluster_s3_user *user, size_t index)
@@ -28,7 +28,7 @@ Gabion__S3Key cluster_s3_key(const struct cluster_s3_user *user, size_t index)
 
     gabion__s3_key__init(&key);
     assert(index < cluster_s3_count_keys(user));
-    if (user->identity != NULL) {
+    if (user->identity != nullptr) {
         return *user->identity->key[index];
     }
     key.access_key = (char *)wire_text(user->access_key).data;
@@ -51,7 +51,7 @@ bool cluster_s3_find_key(const struct cluster_s3_user *user,
 {
     for (size_t i = 0; i < cluster_s3_count_keys(user); i++) {
         const char *own =
-            user->identity != NULL
+            user->identity != nullptr
                 ? cluster_s3_key_id(user->identity->key[i])
                 : access_key_public_id(user->access_key, &user->import);
 
@@ -105,7 +105,7 @@ static bool shares_id_with(const Gabion__S3User *user, Gabion__S3Key key)
 {
     const Gabion__S3Key own = old_pair(user);
 
-    for (size_t i = 0; user->identity != NULL && i < user->identity->n_key;
+    for (size_t i = 0; user->identity != nullptr && i < user->identity->n_key;
          i++) {
         if (keys_share_id(user->identity->key[i], &key)) {
             return true;
@@ -116,7 +116,7 @@ static bool shares_id_with(const Gabion__S3User *user, Gabion__S3Key key)
 
 bool cluster_s3_share_id(const Gabion__S3User *a, const Gabion__S3User *b)
 {
-    for (size_t i = 0; a->identity != NULL && i < a->identity->n_key; i++) {
+    for (size_t i = 0; a->identity != nullptr && i < a->identity->n_key; i++) {
         if (shares_id_with(b, *a->identity->key[i])) {
             return true;
         }
@@ -187,7 +187,7 @@ static const char *find_defect(const Gabion__S3Identity *identity,
             return "an invalid web identity";
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 bool cluster_s3_is_valid(const Gabion__S3Identity *identity)
@@ -195,7 +195,7 @@ bool cluster_s3_is_valid(const Gabion__S3Identity *identity)
     Gabion__S3Key none;
 
     gabion__s3_key__init(&none);
-    return find_defect(identity, &none) == NULL;
+    return find_defect(identity, &none) == nullptr;
 }
 
 int cluster_s3_validate(const char *name,
@@ -203,14 +203,14 @@ int cluster_s3_validate(const char *name,
                         struct errmsg *msg)
 {
     const Gabion__S3Key old = old_pair(user);
-    const char *defect = is_key(&old) ? NULL : "an invalid access key";
+    const char *defect = is_key(&old) ? nullptr : "an invalid access key";
 
-    if (defect == NULL && user->identity != NULL) {
+    if (defect == nullptr && user->identity != nullptr) {
         defect = user->identity->revision != 0
                      ? find_defect(user->identity, &old)
                      : "an identity without a revision";
     }
-    if (defect != NULL) {
+    if (defect != nullptr) {
         errmsg_set(msg, "client '%s' has %s", name, defect);
         return -EINVAL;
     }
@@ -221,13 +221,13 @@ int cluster_s3_validate(const char *name,
 
 static bool is_copy(const Gabion__S3User *user)
 {
-    return user != NULL && user->identity != NULL &&
+    return user != nullptr && user->identity != nullptr &&
            user->identity->source != 0;
 }
 
 static void forget_at(Gabion__RemovedCopies *all, size_t index)
 {
-    gabion__removed_copy__free_unpacked(all->copy[index], NULL);
+    gabion__removed_copy__free_unpacked(all->copy[index], nullptr);
     all->n_copy--;
     memmove(all->copy + index, all->copy + index + 1,
             (all->n_copy - index) * sizeof(void *));
@@ -235,7 +235,7 @@ static void forget_at(Gabion__RemovedCopies *all, size_t index)
 
 static void forget_name(Gabion__RemovedCopies *all, const char *name)
 {
-    for (size_t i = all != NULL ? all->n_copy : 0; i-- > 0;) {
+    for (size_t i = all != nullptr ? all->n_copy : 0; i-- > 0;) {
         if (strcmp(all->copy[i]->name, name) == 0) {
             forget_at(all, i);
         }
@@ -248,7 +248,7 @@ static int remember(Gabion__RemovedCopies *all, const Gabion__Client *client)
         reallocarray(all->copy, all->n_copy + 1, sizeof(void *));
     Gabion__RemovedCopy copy;
 
-    if (copies == NULL) {
+    if (copies == nullptr) {
         return -ENOMEM;
     }
     all->copy = copies;
@@ -258,7 +258,7 @@ static int remember(Gabion__RemovedCopies *all, const Gabion__Client *client)
     copy.source_version = client->s3->identity->source_version;
     copy.source_id = client->s3->identity->source_id;
     copies[all->n_copy] = wire_clone(&copy.base);
-    if (copies[all->n_copy] == NULL) {
+    if (copies[all->n_copy] == nullptr) {
         return -ENOMEM;
     }
     if (++all->n_copy > CLUSTER_S3_REMOVED_MAX) {
@@ -271,7 +271,7 @@ int cluster_s3_track_copy(Gabion__ClusterMap *message,
                           const Gabion__Client *client,
                           const Gabion__S3User *next)
 {
-    bool is_removal = next == NULL && is_copy(client->s3);
+    bool is_removal = next == nullptr && is_copy(client->s3);
 
     if (is_removal || is_copy(next)) {
         forget_name(message->removed_copies, client->name);
@@ -279,10 +279,10 @@ int cluster_s3_track_copy(Gabion__ClusterMap *message,
     if (!is_removal) {
         return 0;
     }
-    if (message->removed_copies == NULL) {
+    if (message->removed_copies == nullptr) {
         message->removed_copies = wire_new(&gabion__removed_copies__descriptor);
     }
-    return message->removed_copies != NULL
+    return message->removed_copies != nullptr
                ? remember(message->removed_copies, client)
                : -ENOMEM;
 }
@@ -290,8 +290,8 @@ int cluster_s3_track_copy(Gabion__ClusterMap *message,
 static int clone_removed(const Gabion__RemovedCopies *all,
                          Gabion__RemovedCopies **ret_all)
 {
-    *ret_all = all != NULL ? wire_clone(&all->base) : NULL;
-    return all == NULL || *ret_all != NULL ? 0 : -ENOMEM;
+    *ret_all = all != nullptr ? wire_clone(&all->base) : nullptr;
+    return all == nullptr || *ret_all != nullptr ? 0 : -ENOMEM;
 }
 
 int cluster_s3_decode_removed(const Gabion__ClusterMap *message,

@@ -108,11 +108,11 @@ int cluster_setting_find(const char *name,
     const struct row *row =
         (const struct row *)setting_find(&cluster_settings, name, &near);
 
-    if (row != NULL) {
+    if (row != nullptr) {
         *ret_setting = (Gabion__Setting)(row - rows + CLUSTER_SETTING_FIRST);
         return 0;
     }
-    if (setting_find(&cluster_fixed_settings, name, NULL) != NULL) {
+    if (setting_find(&cluster_fixed_settings, name, nullptr) != nullptr) {
         errmsg_set(msg, "'%s' can be set only before the cluster is created",
                    name);
     } else {
@@ -150,7 +150,7 @@ struct config_text cluster_setting_print(Gabion__Setting setting,
                      text);
         (void)snprintf(printed.text, sizeof printed.text, "%.*s",
                        (int)sizeof printed.text - 1, text);
-    } else if (value == 0 && type->off != NULL) {
+    } else if (value == 0 && type->off != nullptr) {
         (void)snprintf(printed.text, sizeof printed.text, "%s", type->off);
     } else {
         printed = type->print(value);

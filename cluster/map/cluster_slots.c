@@ -32,7 +32,7 @@ void cluster_slots_decode(const Gabion__ClusterMap *message,
 {
     const Gabion__SlotTable *table = message->slots;
 
-    if (table == NULL) {
+    if (table == nullptr) {
         decode_ranges(message, map);
         return;
     }
@@ -43,7 +43,7 @@ void cluster_slots_decode(const Gabion__ClusterMap *message,
         map->slot_shard[slot] = table->shard.data[slot];
         map->slot_target[slot] = table->target.data[slot];
     }
-    if (table->move != NULL) {
+    if (table->move != nullptr) {
         decode_move(table->move, &map->moves[map->n_moves++]);
     }
 }
@@ -52,7 +52,7 @@ static int encode_column(const uint16_t shards[METADATA_SLOTS],
                          ProtobufCBinaryData *column)
 {
     column->data = malloc(METADATA_SLOTS);
-    if (column->data == NULL) {
+    if (column->data == nullptr) {
         return -ENOMEM;
     }
     column->len = METADATA_SLOTS;
@@ -67,7 +67,7 @@ int cluster_slots_encode_move(Gabion__SlotTable *table,
 {
     Gabion__SlotMove *added = malloc(sizeof *added);
 
-    if (added == NULL) {
+    if (added == nullptr) {
         return -ENOMEM;
     }
     gabion__slot_move__init(added);
@@ -76,7 +76,7 @@ int cluster_slots_encode_move(Gabion__SlotTable *table,
     added->from = move->from;
     added->to = move->to;
     added->slot = calloc(METADATA_SLOTS, sizeof *added->slot);
-    if (added->slot == NULL) {
+    if (added->slot == nullptr) {
         return -ENOMEM;
     }
     for (unsigned slot = 0; slot < METADATA_SLOTS; slot++) {
@@ -93,7 +93,7 @@ int cluster_slots_encode(const struct cluster_map *map,
     Gabion__SlotTable *table = malloc(sizeof *table);
     int rc;
 
-    if (table == NULL) {
+    if (table == nullptr) {
         return -ENOMEM;
     }
     gabion__slot_table__init(table);

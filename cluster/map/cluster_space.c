@@ -350,7 +350,7 @@ static int list_assigned(const struct cluster_map *map,
     struct node_space *nodes = calloc(map->n_nodes, sizeof *nodes);
     size_t n = 0;
 
-    if (nodes == NULL) {
+    if (nodes == nullptr) {
         return -ENOMEM;
     }
     for (size_t i = 0;
@@ -418,11 +418,11 @@ static int refresh(struct rpc_client *rpc,
 {
     struct rpc_queue *queue = rpc_client_thread_queue(rpc);
     struct query *queries =
-        queue != NULL ? calloc(space->n + 1, sizeof *queries) : NULL;
+        queue != nullptr ? calloc(space->n + 1, sizeof *queries) : nullptr;
     size_t n_open = 0;
     int trouble = -EHOSTUNREACH;
 
-    if (queries == NULL) {
+    if (queries == nullptr) {
         return -ENOMEM;
     }
     for (size_t i = 0; i < space->n; i++) {

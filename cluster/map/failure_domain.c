@@ -87,7 +87,7 @@ void failure_domain_list(const Gabion__ClusterMap *map,
         if (host->first == i && is_domain) {
             do {
                 last_zone--;
-            } while (SEARCH(zones, map->n_node, by_zone, last_zone) != NULL);
+            } while (SEARCH(zones, map->n_node, by_zone, last_zone) != nullptr);
             host->zone = host->zone != 0 ? host->zone : last_zone;
         }
         ret_nodes[i] = (struct placement_node){
@@ -228,8 +228,8 @@ bool failure_domain_is_spread(const Gabion__ClusterMap *map)
 int failure_domain_place_new(Gabion__ClusterMap *map)
 {
     struct placement_node nodes[PLACEMENT_NODES_MAX];
-    struct placement *placement = NULL;
-    struct cluster_shard *shards = NULL;
+    struct placement *placement = nullptr;
+    struct cluster_shard *shards = nullptr;
     const struct placement_shape shape = { (uint32_t)(map->n_placement /
                                                       map->placement_width),
                                            map->placement_width };

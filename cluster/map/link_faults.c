@@ -19,7 +19,7 @@ static const char *find_address(void *context, uint32_t id)
 {
     const struct cluster_node *node = cluster_map_node(context, id);
 
-    return node != NULL ? node->address : NULL;
+    return node != nullptr ? node->address : nullptr;
 }
 
 /* path_directory.release */
@@ -38,7 +38,7 @@ static void mark_contacts(const struct cluster_map *map,
     const struct cluster_node *node;
 
     for (size_t i = 0;
-         i < TOPOLOGY_FAN_OUT && (node = topology_walk_next(&walk)) != NULL;
+         i < TOPOLOGY_FAN_OUT && (node = topology_walk_next(&walk)) != nullptr;
          i++) {
         ret_is_contact[node - map->nodes] = true;
     }

@@ -14,7 +14,7 @@ static ProtobufCBinaryData pack(const Gabion__ClusterMap *map)
     size_t size = gabion__cluster_map__get_packed_size(map);
     ProtobufCBinaryData packed = { size, malloc(size + 1) };
 
-    if (packed.data != NULL) {
+    if (packed.data != nullptr) {
         (void)gabion__cluster_map__pack(map, packed.data);
     }
     return packed;
@@ -41,18 +41,18 @@ int map_delta_make(const Gabion__ClusterMap *old,
     ProtobufCBinaryData to = pack(new);
     size_t size = ZSTD_compressBound(to.len);
     uint8_t *bytes = malloc(size);
-    uint8_t *fitted = NULL;
+    uint8_t *fitted = nullptr;
     ZSTD_CCtx *context = ZSTD_createCCtx();
 
-    if (from.data != NULL && to.data != NULL && bytes != NULL &&
-        context != NULL && configure(context, from)) {
+    if (from.data != nullptr && to.data != nullptr && bytes != nullptr &&
+        context != nullptr && configure(context, from)) {
         size = ZSTD_compress2(context, bytes, size, to.data, to.len);
-        fitted = ZSTD_isError(size) ? NULL : realloc(bytes, size);
+        fitted = ZSTD_isError(size) ? nullptr : realloc(bytes, size);
     }
     (void)ZSTD_freeCCtx(context);
     free(to.data);
     free(from.data);
-    if (fitted == NULL) {
+    if (fitted == nullptr) {
         free(bytes);
         return -ENOMEM;
     }
@@ -70,7 +70,7 @@ static int expand(const Gabion__ClusterMap *old,
     ZSTD_DCtx *context = ZSTD_createDCtx();
     int rc = -ENOMEM;
 
-    if (from.data != NULL && context != NULL &&
+    if (from.data != nullptr && context != nullptr &&
         !ZSTD_isError(ZSTD_DCtx_refPrefix(context, from.data, from.len))) {
         rc = ZSTD_decompressDCtx(context, ret_bytes, size, delta.data,
                                  delta.len) == size
@@ -94,10 +94,10 @@ int map_delta_apply(const Gabion__ClusterMap *old,
         return -EBADMSG;
     }
     bytes = malloc(size);
-    rc = bytes != NULL ? expand(old, delta, bytes, size) : -ENOMEM;
+    rc = bytes != nullptr ? expand(old, delta, bytes, size) : -ENOMEM;
     if (rc == 0) {
-        *ret_new = gabion__cluster_map__unpack(NULL, size, bytes);
-        rc = *ret_new != NULL ? 0 : -EBADMSG;
+        *ret_new = gabion__cluster_map__unpack(nullptr, size, bytes);
+        rc = *ret_new != nullptr ? 0 : -EBADMSG;
     }
     free(bytes);
     return rc;

@@ -73,7 +73,7 @@ static int compare_crowds(const struct holder *a, const struct holder *b)
 /* Choose the shard's next node. A remaining tie goes to the lowest id. */
 static struct holder *choose(struct holder *holders, size_t n, enum duty duty)
 {
-    struct holder *best = NULL;
+    struct holder *best = nullptr;
 
     for (size_t i = 0; i < n; i++) {
         struct holder *node = &holders[i];
@@ -81,12 +81,12 @@ static struct holder *choose(struct holder *holders, size_t n, enum duty duty)
         if (node->is_chosen) {
             continue;
         }
-        if (best == NULL || compare_crowds(node, best) < 0 ||
+        if (best == nullptr || compare_crowds(node, best) < 0 ||
             (compare_crowds(node, best) == 0 && is_better(node, best, duty))) {
             best = node;
         }
     }
-    assert(best != NULL);
+    assert(best != nullptr);
     return best;
 }
 
@@ -137,7 +137,7 @@ int shard_plan(const struct placement_node *nodes,
     assert(n_shards > 0 && n_shards <= SHARDS_MAX);
     assert(n_replicas > 0 && n_replicas <= REPLICAS_MAX);
     assert(n_replicas <= n_nodes);
-    if (holders == NULL || shards == NULL) {
+    if (holders == nullptr || shards == nullptr) {
         free(holders);
         free(shards);
         return -ENOMEM;

@@ -41,12 +41,12 @@ const struct cluster_node *topology_walk_next(struct topology_walk *walk)
 
         walk->id = (walk->id + walk->step) & walk->mask;
         node = cluster_map_node(walk->map, walk->id);
-        if (node != NULL && !node->is_dead &&
+        if (node != nullptr && !node->is_dead &&
             (node->incarnation != 0 || is_from_conf(walk->map))) {
             return node;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* The substitute is half a level of the tree away, and so usually on another
@@ -61,8 +61,8 @@ const struct cluster_node *topology_parent(const struct cluster_map *map,
     size_t index;
 
     assert(which <= 1);
-    if (own == NULL || (size_t)(own - map->nodes) < TOPOLOGY_FAN_OUT) {
-        return NULL;
+    if (own == nullptr || (size_t)(own - map->nodes) < TOPOLOGY_FAN_OUT) {
+        return nullptr;
     }
     index = (size_t)(own - map->nodes) / TOPOLOGY_FAN_OUT - 1;
     while (index >= first + width) {

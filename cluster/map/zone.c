@@ -48,7 +48,7 @@ bool zone_is_valid(uint32_t number, const char *name)
     struct zone zone;
 
     return name[0] == '\0' ||
-           (zone_parse(name, &zone, NULL) == 0 && zone.number == number &&
+           (zone_parse(name, &zone, nullptr) == 0 && zone.number == number &&
             strcmp(zone.name, name) == 0);
 }
 

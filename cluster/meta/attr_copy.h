@@ -9,6 +9,6 @@ static inline Gabion__Attr attr_copy(const Gabion__Attr *attr)
     Gabion__Attr copy = *attr;
 
     copy.base.n_unknown_fields = 0;
-    copy.base.unknown_fields = NULL;
+    copy.base.unknown_fields = nullptr;
     return copy;
 }

@@ -21,7 +21,7 @@ void initial_attr(const Gabion__Create *body,
     ret_attr->birth_ns = now_ns;
     ret_attr->data_version = 1;
     ret_attr->policy = parent->policy;
-    if (body->presets != NULL && body->presets->sets_policy) {
+    if (body->presets != nullptr && body->presets->sets_policy) {
         ret_attr->policy = body->presets->policy;
     }
     if (S_ISCHR(body->mode) || S_ISBLK(body->mode)) {

@@ -60,7 +60,7 @@ uint64_t op_inode(const Gabion__Op *op, size_t i)
 
 const ProtobufCBinaryData *op_entry_name(const Gabion__Op *op)
 {
-    OP_RETURN_CELL(OP_NAME_ROWS, NAME, NULL);
+    OP_RETURN_CELL(OP_NAME_ROWS, NAME, nullptr);
 }
 
 uint64_t op_other_inode(const Gabion__Op *op)
@@ -77,12 +77,13 @@ static enum op_repeat repeat_of_publish(const Gabion__Publish *op)
 {
     return op->source == GABION__PUBLISH_SOURCE__PUBLISH_DRAFT
                ? REPEAT_RECOGNIZED
-               : harmless_if(op->condition != NULL && op->condition->ino != 0);
+               : harmless_if(op->condition != nullptr &&
+                             op->condition->ino != 0);
 }
 
 static enum op_repeat repeat_of_remove(const Gabion__Remove *op)
 {
-    return harmless_if(op->condition != NULL &&
+    return harmless_if(op->condition != nullptr &&
                        op->condition->kind !=
                            GABION__CONDITION_KIND__CONDITION_ANY);
 }

@@ -38,8 +38,8 @@
 /* clang-format off */
 #define OP_NAME_ROWS(ROW) \
 ROW(CREATE, create, apply_create, TRAITS(OP_MERGES), \
-    LEVEL(body->is_draft ? FEATURE_LEVEL_COHERENCE : whole_files_if(body->presets != NULL)), \
-    VALIDATE(validate_create(body, msg)), SPACE(room_for_create(body)), AFTER(NULL), HISTORY(0), \
+    LEVEL(body->is_draft ? FEATURE_LEVEL_COHERENCE : whole_files_if(body->presets != nullptr)), \
+    VALIDATE(validate_create(body, msg)), SPACE(room_for_create(body)), AFTER(nullptr), HISTORY(0), \
     LOCKS(body->lease ? 1 : 0), INODES(1, body->parent), \
     REALM(is_same_realm(body->ino, body->parent) || S_ISDIR(body->mode)), HOME(body->parent), \
     SLOTS(slot_check_create(apply, body)), PERMISSION(OP_FOR_WRITERS), \
@@ -50,27 +50,27 @@ ROW(CREATE, create, apply_create, TRAITS(OP_MERGES), \
 ROW(LINK, link, apply_link, TRAITS(OP_MERGES), \
     LEVEL(level_of_link(body)), VALIDATE(validate_link(body, msg)), \
     SPACE(body->restores.len > 0 ? 0 /* it replaces an entry of the trash */ : OP_BYTES), \
-    AFTER(NULL), HISTORY(body->restores.len > 0 ? KEEPS_ALWAYS : 0), LOCKS(0), \
+    AFTER(nullptr), HISTORY(body->restores.len > 0 ? KEEPS_ALWAYS : 0), LOCKS(0), \
     INODES(2, i == 0 ? body->ino : body->parent), REALM(links_in_realm(body)), HOME(body->parent), \
     SLOTS(0), PERMISSION(OP_FOR_WRITERS), CONFINE(0), REPLAY(REPEAT_HARMS, EXCUSE_NAMED, true, 0), \
     ENTRY(&body->name, body->ino), REMOTE(is_in_other_shard(map, body->ino)), \
     PLAN(plan_link(body, map, peeks, ret_peek, ret_plan))) \
 ROW(UNLINK, unlink, apply_unlink, TRAITS(OP_MERGES | OP_ORPHANS | OP_FREES), LEVEL(0), \
-    VALIDATE(validate_entry(body->parent, &body->name, msg)), SPACE(0), AFTER(NULL), \
+    VALIDATE(validate_entry(body->parent, &body->name, msg)), SPACE(0), AFTER(nullptr), \
     HISTORY(KEEPS_REMOVED), LOCKS(0), INODES(1, body->parent), REALM(true), HOME(body->parent), \
     SLOTS(0), PERMISSION(OP_FOR_WRITERS), CONFINE(0), \
     REPLAY(REPEAT_HARMS, EXCUSE_REMOVED, false, 0), \
     ENTRY(&body->name, body->ino), REMOTE(false), PLAN(plan_unlink(body, map, peeks, ret_plan))) \
 ROW(RENAME, rename, apply_rename, TRAITS(OP_MERGES | OP_ORPHANS | OP_FREES), \
     LEVEL(whole_files_if(body->replaces != 0 || body->data_version != 0 || body->is_repeated)), \
-    VALIDATE(validate_rename(body, msg)), SPACE(0), AFTER(NULL), HISTORY(KEEPS_CHANGED), LOCKS(0), \
+    VALIDATE(validate_rename(body, msg)), SPACE(0), AFTER(nullptr), HISTORY(KEEPS_CHANGED), LOCKS(0), \
     INODES(2, i == 0 ? body->parent : body->new_parent), \
     REALM(is_same_realm(body->parent, body->new_parent)), HOME(body->parent), SLOTS(0), \
     PERMISSION(OP_FOR_WRITERS), CONFINE(0), REPLAY(REPEAT_HARMS, EXCUSE_NONE, false, 0), \
     ENTRY(&body->name, body->new_parent), REMOTE(is_in_other_shard(map, body->new_parent)), \
     PLAN(plan_rename(body, map, peeks, ret_peek, ret_plan))) \
 ROW(PUBLISH, publish, apply_publish, TRAITS(OP_UNCACHED | OP_FREES), LEVEL(level_of_publish(body)), \
-    VALIDATE(validate_publish_op(op, msg)), SPACE(OP_BYTES + room_for_publish(body)), AFTER(NULL), \
+    VALIDATE(validate_publish_op(op, msg)), SPACE(OP_BYTES + room_for_publish(body)), AFTER(nullptr), \
     HISTORY(0), LOCKS(0), INODES(2, i == 0 ? body->ino : body->parent), \
     REALM(publishes_in_realm(body)), HOME(body->parent), \
     SLOTS(slot_check_owned(apply->db, body->parent)), PERMISSION(OP_FOR_WRITERS), \
@@ -80,7 +80,7 @@ ROW(PUBLISH, publish, apply_publish, TRAITS(OP_UNCACHED | OP_FREES), LEVEL(level
     PLAN(plan_whole(op, map, &peeks->here, ret_plan))) \
 ROW(REMOVE, remove, apply_remove, TRAITS(OP_UNCACHED | OP_FREES), \
     LEVEL(body->series_ns != 0 ? FEATURE_LEVEL_COHERENCE : FEATURE_LEVEL_WHOLE_FILES), \
-    VALIDATE(validate_remove(body, msg)), SPACE(0), AFTER(NULL), HISTORY(KEEPS_REMOVED), LOCKS(0), \
+    VALIDATE(validate_remove(body, msg)), SPACE(0), AFTER(nullptr), HISTORY(KEEPS_REMOVED), LOCKS(0), \
     INODES(1, body->parent), REALM(true), HOME(body->parent), \
     SLOTS(slot_check_owned(apply->db, body->parent)), PERMISSION(OP_FOR_WRITERS), CONFINE(0), \
     REPLAY(repeat_of_remove(body), EXCUSE_NONE, true, 0), \
@@ -96,19 +96,19 @@ ROW(SET_ATTR, set_attr, apply_set_attr, TRAITS(OP_MERGES | OP_FREES | OP_EDITS),
     CONFINE(confine_set_attr(authorizer, body)), \
     REPLAY(harmless_if(body->valid == SET_ATTR_POLICY), EXCUSE_GONE, false, 0)) \
 ROW(SET_XATTR, set_xattr, apply_set_xattr, TRAITS(OP_MERGES | OP_EDITS), LEVEL(0), \
-    VALIDATE(validate_set_xattr(body, msg)), SPACE(OP_BYTES + body->value.len), AFTER(NULL), \
+    VALIDATE(validate_set_xattr(body, msg)), SPACE(OP_BYTES + body->value.len), AFTER(nullptr), \
     HISTORY(0), LOCKS(0), INODES(1, body->ino), REALM(true), HOME(body->ino), SLOTS(0), \
     PERMISSION(OP_FOR_WRITERS), \
     CONFINE(confine_root_only(authorizer, root_only_xattr(body->name.data, body->name.len), why)), \
     REPLAY(REPEAT_HARMS, EXCUSE_GONE, true, 0)) \
 ROW(REMOVE_XATTR, remove_xattr, apply_remove_xattr, TRAITS(OP_EDITS), LEVEL(0), \
-    VALIDATE(validate_xattr_name(body->ino, &body->name, msg)), SPACE(0), AFTER(NULL), \
+    VALIDATE(validate_xattr_name(body->ino, &body->name, msg)), SPACE(0), AFTER(nullptr), \
     HISTORY(KEEPS_CHANGED), LOCKS(0), INODES(1, body->ino), REALM(true), HOME(body->ino), SLOTS(0), \
     PERMISSION(OP_FOR_WRITERS), CONFINE(0), REPLAY(REPEAT_HARMS, EXCUSE_GONE, false, 0)) \
 ROW(COMMIT_WRITES, commit_writes, apply_commit_writes, \
     TRAITS(OP_BY_LEADER /* see inline_copy.h */ | OP_MERGES | OP_FREES), \
     LEVEL(level_of_commit(body)), VALIDATE(validate_commit(body, msg)), \
-    SPACE(room_for_commit(body)), AFTER(NULL), \
+    SPACE(room_for_commit(body)), AFTER(nullptr), \
     HISTORY(kept_by_commit(body)), LOCKS(0), \
     INODES(body->n_file, body->file[i]->ino), REALM(are_own_objects(body)), HOME(0), \
     SLOTS(slot_check_files(apply->db, body)), PERMISSION(OP_FOR_WRITERS), \
@@ -116,51 +116,51 @@ ROW(COMMIT_WRITES, commit_writes, apply_commit_writes, \
     REPLAY(REPEAT_HARMS, EXCUSE_NONE, true, EREMOTEIO)) \
 ROW(ALLOCATE, allocate, apply_allocate, TRAITS(OP_FREES | OP_EDITS), \
     LEVEL(body->how == ALLOCATE_KEEP ? FEATURE_LEVEL_NARROW : FEATURE_LEVEL_BASE), \
-    VALIDATE(validate_allocate(body, msg)), SPACE(0), AFTER(NULL), HISTORY(KEEPS_REMOVED), LOCKS(0), \
+    VALIDATE(validate_allocate(body, msg)), SPACE(0), AFTER(nullptr), HISTORY(KEEPS_REMOVED), LOCKS(0), \
     INODES(1, body->ino), REALM(true), HOME(body->ino), SLOTS(0), PERMISSION(OP_FOR_WRITERS), \
     CONFINE(0), REPLAY(REPEAT_HARMS, EXCUSE_NONE, true, 0)) \
 ROW(CLONE, clone, apply_clone, TRAITS(OP_FREES | OP_EDITS), LEVEL(level_of_clone(body)), \
-    VALIDATE(validate_clone(body, msg)), SPACE(room_for_clone(body)), AFTER(NULL), HISTORY(0), \
+    VALIDATE(validate_clone(body, msg)), SPACE(room_for_clone(body)), AFTER(nullptr), HISTORY(0), \
     LOCKS(0), INODES(2, i == 0 ? body->source : body->ino), REALM(clones_in_realm(body)), \
     HOME(body->ino), SLOTS(0), PERMISSION(OP_FOR_WRITERS), CONFINE(0), \
     REPLAY(REPEAT_HARMS, EXCUSE_NONE, true, EOPNOTSUPP /* the caller copies the data */)) \
 ROW(LEND_OBJECTS, lend_objects, apply_lend_objects, TRAITS(OP_BY_LEADER | OP_BY_PEER), \
     LEVEL(FEATURE_LEVEL_WHOLE_FILES), VALIDATE(validate_lend(body, msg)), \
-    SPACE(OP_BYTES + EXTENT_BYTES * body->n_id), AFTER(NULL), HISTORY(0), LOCKS(0), INODES(0, 0), \
+    SPACE(OP_BYTES + EXTENT_BYTES * body->n_id), AFTER(nullptr), HISTORY(0), LOCKS(0), INODES(0, 0), \
     REALM(true), HOME(0), SLOTS(0), PERMISSION(OP_FOR_WRITERS), \
     CONFINE(confine_lend(authorizer, body, why)), REPLAY(REPEAT_HARMS, EXCUSE_NONE, true, 0)) \
 /* It overwrites only access times, which snapshots and mirrors ignore. It does not \
  * wait for frozen slots, so a move may lose the last of them. */ \
 ROW(NOTE_READS, note_reads, apply_note_reads, TRAITS(0), \
     LEVEL(body->tier != 0 ? FEATURE_LEVEL_CLASSES : 0), \
-    VALIDATE(validate_reads(body, msg)), SPACE(0), AFTER(NULL), HISTORY(0), LOCKS(0), \
+    VALIDATE(validate_reads(body, msg)), SPACE(0), AFTER(nullptr), HISTORY(0), LOCKS(0), \
     INODES(body->n_ino, body->ino[i]), REALM(true), HOME(0), SLOTS(0), PERMISSION(OP_FOR_WRITERS), \
     CONFINE(0), REPLAY(REPEAT_HARMS, EXCUSE_NONE, true, EREMOTEIO)) \
 ROW(NOTE_CLOSES, note_closes, apply_note_closes, TRAITS(OP_MERGES), LEVEL(FEATURE_LEVEL_COHERENCE), \
-    VALIDATE(validate_closes(body, msg)), SPACE(0), AFTER(NULL), HISTORY(0), LOCKS(0), \
+    VALIDATE(validate_closes(body, msg)), SPACE(0), AFTER(nullptr), HISTORY(0), LOCKS(0), \
     INODES(body->n_ino, body->ino[i]), REALM(true), HOME(0), SLOTS(0), PERMISSION(OP_FOR_WRITERS), \
     CONFINE(0), REPLAY(REPEAT_HARMLESS, EXCUSE_NONE, false, 0)) \
 \
 /* Whole files */ \
 ROW(CREATE_DRAFT, create_draft, apply_create_draft, TRAITS(OP_UNCACHED), \
     LEVEL(FEATURE_LEVEL_WHOLE_FILES), VALIDATE(validate_create_draft(body, msg)), SPACE(OP_BYTES), \
-    AFTER(NULL), HISTORY(0), LOCKS(0), INODES(1, body->ino), REALM(true), HOME(body->ino), SLOTS(0), \
+    AFTER(nullptr), HISTORY(0), LOCKS(0), INODES(1, body->ino), REALM(true), HOME(body->ino), SLOTS(0), \
     PERMISSION(OP_FOR_WRITERS), CONFINE(0), REPLAY(REPEAT_RECOGNIZED, EXCUSE_NONE, true, 0)) \
 ROW(ANNOTATE, annotate, apply_annotate, TRAITS(OP_UNCACHED), \
     LEVEL(level_of_annotate(body)), \
-    VALIDATE(validate_annotate(body, msg)), SPACE(room_for_annotate(body)), AFTER(NULL), \
+    VALIDATE(validate_annotate(body, msg)), SPACE(room_for_annotate(body)), AFTER(nullptr), \
     HISTORY(KEEPS_CHANGED), LOCKS(0), INODES(1, body->ino), REALM(true), HOME(body->ino), SLOTS(0), \
     PERMISSION(OP_FOR_WRITERS), CONFINE(confine_annotate(authorizer, body, why)), \
     REPLAY(REPEAT_HARMLESS, EXCUSE_NONE, true, 0)) \
 ROW(SET_RETENTION, set_retention, apply_set_retention, TRAITS(OP_UNCACHED | OP_FREES), \
     LEVEL(level_of_retention(body)), VALIDATE(validate_set_retention(op, msg)), SPACE(0), \
-    AFTER(NULL), HISTORY(kept_by_retention(body)), LOCKS(0), INODES(1, body->ino), REALM(true), \
+    AFTER(nullptr), HISTORY(kept_by_retention(body)), LOCKS(0), INODES(1, body->ino), REALM(true), \
     HOME(body->ino), SLOTS(0), PERMISSION(OP_FOR_UNCONFINED), CONFINE(0), \
-    REPLAY(harmless_if(body->retention == NULL /* a pin */), EXCUSE_NONE, true, 0)) \
+    REPLAY(harmless_if(body->retention == nullptr /* a pin */), EXCUSE_NONE, true, 0)) \
 \
 /* Sessions, leases and locks */ \
 ROW(OPEN_SESSION, open_session, apply_open_session, TRAITS(OP_UNMETERED), LEVEL(0), \
-    VALIDATE(validate_open_session(body, msg)), SPACE(0), AFTER(NULL), HISTORY(0), LOCKS(0), \
+    VALIDATE(validate_open_session(body, msg)), SPACE(0), AFTER(nullptr), HISTORY(0), LOCKS(0), \
     INODES(0, 0), REALM(true), HOME(0), SLOTS(slot_check_open_session(apply, body)), \
     PERMISSION(OP_FOR_READERS), CONFINE(confine_open_session(authorizer, body)), \
     REPLAY(REPEAT_HARMS, EXCUSE_NONE, true, 0)) \
@@ -170,22 +170,22 @@ ROW(CLOSE_SESSION, close_session, apply_close_session, TRAITS(OP_LEASES | OP_UNM
     REALM(true), HOME(0), SLOTS(0), PERMISSION(OP_FOR_READERS), CONFINE(0), \
     REPLAY(REPEAT_HARMS, EXCUSE_NONE, true, 0)) \
 ROW(RESERVE_INODES, reserve_inodes, apply_reserve_inodes, TRAITS(OP_UNMETERED), LEVEL(0), \
-    VALIDATE(validate_reserve(body, msg)), SPACE(0), AFTER(NULL), HISTORY(0), LOCKS(0), \
+    VALIDATE(validate_reserve(body, msg)), SPACE(0), AFTER(nullptr), HISTORY(0), LOCKS(0), \
     INODES(0, 0), REALM(true), HOME(0), SLOTS(slot_check_reserve(apply)), \
     PERMISSION(OP_FOR_WRITERS), CONFINE(confine_reserve(body, why)), \
     REPLAY(REPEAT_HARMS, EXCUSE_NONE, true, 0)) \
 ROW(TAKE_LEASE, take_lease, apply_take_lease, TRAITS(OP_LEASES), \
-    LEVEL(body->bytes != NULL ? FEATURE_LEVEL_COHERENCE : whole_files_if(body->is_file_lease)), \
-    VALIDATE(validate_take(body, msg)), SPACE(0), AFTER(NULL), HISTORY(0), LOCKS(1), \
+    LEVEL(body->bytes != nullptr ? FEATURE_LEVEL_COHERENCE : whole_files_if(body->is_file_lease)), \
+    VALIDATE(validate_take(body, msg)), SPACE(0), AFTER(nullptr), HISTORY(0), LOCKS(1), \
     INODES(1, body->ino), REALM(true), HOME(body->ino), SLOTS(slot_check_take_lease(apply)), \
     PERMISSION(OP_FOR_READERS), CONFINE(0), REPLAY(REPEAT_HARMS, EXCUSE_NONE, true, EBUSY)) \
 ROW(GIVE_LEASES, give_leases, apply_give_leases, TRAITS(OP_LEASES | OP_UNMETERED), \
     LEVEL(whole_files_if(body->idleness != GABION__IDLENESS__IDLENESS_UNCHANGED)), \
-    VALIDATE(validate_give(body, msg)), SPACE(0), AFTER(NULL), HISTORY(0), LOCKS(0), \
+    VALIDATE(validate_give(body, msg)), SPACE(0), AFTER(nullptr), HISTORY(0), LOCKS(0), \
     INODES(body->n_ino, body->ino[i]), REALM(true), HOME(0), SLOTS(0), PERMISSION(OP_FOR_READERS), \
     CONFINE(0), REPLAY(REPEAT_HARMS, EXCUSE_NONE, true, EREMOTEIO)) \
 ROW(LOCK_FILE, lock_file, apply_lock_file, TRAITS(0), LEVEL(0), VALIDATE(validate_lock(body, msg)), \
-    SPACE(0), AFTER(NULL), HISTORY(body->type != 0 ? KEEPS_ALWAYS : 0), LOCKS(count_locks(body)), \
+    SPACE(0), AFTER(nullptr), HISTORY(body->type != 0 ? KEEPS_ALWAYS : 0), LOCKS(count_locks(body)), \
     INODES(1, body->ino), REALM(true), HOME(body->ino), SLOTS(0), PERMISSION(OP_FOR_READERS), \
     CONFINE(0), REPLAY(REPEAT_HARMS, EXCUSE_NONE, true, 0))
 
@@ -193,72 +193,72 @@ ROW(LOCK_FILE, lock_file, apply_lock_file, TRAITS(0), LEVEL(0), VALIDATE(validat
 /* Changes across shards */ \
 ROW(TXN_BEGIN, txn_begin, apply_txn_begin, \
     TRAITS(OP_BY_LEADER /* a blank */ | OP_BY_COORDINATOR | OP_TXN | OP_UNCACHED), \
-    LEVEL(level_of_begin(body)), VALIDATE(validate_txn_begin(body, msg)), SPACE(0), AFTER(NULL)) \
+    LEVEL(level_of_begin(body)), VALIDATE(validate_txn_begin(body, msg)), SPACE(0), AFTER(nullptr)) \
 ROW(TXN_PREPARE, txn_prepare, apply_txn_prepare, TRAITS(OP_BY_LEADER | OP_BY_PEER | OP_TXN), \
-    LEVEL(level_of_prepare(body)), VALIDATE(validate_txn_prepare(body, msg)), SPACE(0), AFTER(NULL)) \
+    LEVEL(level_of_prepare(body)), VALIDATE(validate_txn_prepare(body, msg)), SPACE(0), AFTER(nullptr)) \
 ROW(TXN_APPLY, txn_apply, apply_txn_apply, TRAITS(OP_BY_COORDINATOR | OP_UNCACHED), \
-    LEVEL(FEATURE_LEVEL_WHOLE_FILES), VALIDATE(refuse_type(op, msg)), SPACE(0), AFTER(NULL)) \
+    LEVEL(FEATURE_LEVEL_WHOLE_FILES), VALIDATE(refuse_type(op, msg)), SPACE(0), AFTER(nullptr)) \
 ROW(TXN_COMMIT, txn_commit, apply_txn_commit, TRAITS(OP_BY_LEADER | OP_TXN | OP_ORPHANS | OP_FREES), \
-    LEVEL(0), VALIDATE(validate_txn_commit(body, msg)), SPACE(0), AFTER(NULL)) \
+    LEVEL(0), VALIDATE(validate_txn_commit(body, msg)), SPACE(0), AFTER(nullptr)) \
 ROW(TXN_ABORT, txn_abort, apply_txn_abort, TRAITS(OP_BY_LEADER | OP_TXN), LEVEL(0), \
-    VALIDATE(validate_errno(body->error, msg)), SPACE(0), AFTER(NULL)) \
+    VALIDATE(validate_errno(body->error, msg)), SPACE(0), AFTER(nullptr)) \
 ROW(TXN_FINISH, txn_finish, apply_txn_finish, \
     TRAITS(OP_BY_LEADER | OP_BY_PEER | OP_TXN | OP_ORPHANS | OP_FREES), LEVEL(0), \
     VALIDATE(validate_txn_part(body->number, body->part, msg)), SPACE(0), AFTER(after_unblocking)) \
 ROW(TXN_FORGET, txn_forget, apply_txn_forget, TRAITS(OP_BY_LEADER | OP_TXN), LEVEL(0), \
-    VALIDATE(validate_txn_part(body->number, 0, msg)), SPACE(0), AFTER(NULL)) \
+    VALIDATE(validate_txn_part(body->number, 0, msg)), SPACE(0), AFTER(nullptr)) \
 ROW(MOVE_SLOTS, move_slots, apply_move_slots, TRAITS(OP_BY_LEADER | OP_BY_PEER | OP_FREES), \
     LEVEL(FEATURE_LEVEL_WHOLE_FILES), VALIDATE(validate_move_slots(body, msg)), SPACE(0), \
     AFTER(after_move_slots)) \
 \
 /* Garbage, repair and rewriting */ \
 ROW(REAP_ORPHANS, reap_orphans, apply_reap_orphans, TRAITS(OP_BY_LEADER | OP_FREES), LEVEL(0), \
-    VALIDATE(validate_inodes(body->ino, body->n_ino, msg)), SPACE(0), AFTER(NULL)) \
+    VALIDATE(validate_inodes(body->ino, body->n_ino, msg)), SPACE(0), AFTER(nullptr)) \
 ROW(FORGET_OBJECTS, forget_objects, apply_forget_objects, TRAITS(OP_BY_LEADER), LEVEL(0), \
-    VALIDATE(validate_object_ids(body->id, body->n_id, msg)), SPACE(0), AFTER(NULL)) \
+    VALIDATE(validate_object_ids(body->id, body->n_id, msg)), SPACE(0), AFTER(nullptr)) \
 ROW(REFUSE_OBJECTS, refuse_objects, apply_refuse_objects, TRAITS(OP_BY_LEADER), \
     LEVEL(whole_files_if(body->n_loan > 0)), VALIDATE(validate_refuse(body, msg)), SPACE(0), \
-    AFTER(NULL)) \
+    AFTER(nullptr)) \
 ROW(END_LOANS, end_loans, apply_end_loans, TRAITS(OP_BY_LEADER), LEVEL(FEATURE_LEVEL_WHOLE_FILES), \
-    VALIDATE(validate_loans(body->loan, body->n_loan, msg)), SPACE(0), AFTER(NULL)) \
+    VALIDATE(validate_loans(body->loan, body->n_loan, msg)), SPACE(0), AFTER(nullptr)) \
 ROW(MARK_OBJECTS, mark_objects, apply_mark_objects, TRAITS(OP_BY_LEADER), LEVEL(0), \
     VALIDATE(validate_mark(body, msg)), SPACE(0), AFTER(after_mark_objects)) \
 ROW(SETTLE_OBJECTS, settle_objects, apply_settle_objects, TRAITS(OP_BY_LEADER), LEVEL(0), \
-    VALIDATE(validate_settle(body, msg)), SPACE(0), AFTER(NULL)) \
+    VALIDATE(validate_settle(body, msg)), SPACE(0), AFTER(nullptr)) \
 ROW(SET_LAYOUT, set_layout, apply_set_layout, TRAITS(OP_BY_LEADER), LEVEL(0), \
-    VALIDATE(validate_set_layout(body, msg)), SPACE(0), AFTER(NULL)) \
+    VALIDATE(validate_set_layout(body, msg)), SPACE(0), AFTER(nullptr)) \
 ROW(CLAIM_OBJECT, claim_object, apply_claim_object, TRAITS(OP_BY_LEADER), \
     LEVEL(body->skipped != 0 ? FEATURE_LEVEL_CLASSES : 0), \
-    VALIDATE(validate_claim(body, msg)), SPACE(0), AFTER(NULL)) \
+    VALIDATE(validate_claim(body, msg)), SPACE(0), AFTER(nullptr)) \
 ROW(MOVE_EXTENTS, move_extents, apply_move_extents, TRAITS(OP_BY_LEADER | OP_FREES), \
-    LEVEL(level_of_move(body)), VALIDATE(validate_move(body, msg)), SPACE(0), AFTER(NULL)) \
+    LEVEL(level_of_move(body)), VALIDATE(validate_move(body, msg)), SPACE(0), AFTER(nullptr)) \
 ROW(SETTLE_FILES, settle_files, apply_settle_files, TRAITS(OP_BY_LEADER), LEVEL(0), \
-    VALIDATE(validate_settle_files(body, msg)), SPACE(0), AFTER(NULL)) \
+    VALIDATE(validate_settle_files(body, msg)), SPACE(0), AFTER(nullptr)) \
 \
 /* Snapshots, holds, retention, trash, usage and the feed */ \
 ROW(CHANGE_HISTORY, change_history, apply_change_history, \
     TRAITS(OP_BY_LEADER | OP_ORPHANS | OP_FREES), LEVEL(FEATURE_LEVEL_HISTORY), \
     VALIDATE(validate_change_history(body, msg)), \
-    SPACE(body->action == GABION__HISTORY_ACTION__HISTORY_BEGIN_EPOCH ? OP_BYTES : 0), AFTER(NULL)) \
+    SPACE(body->action == GABION__HISTORY_ACTION__HISTORY_BEGIN_EPOCH ? OP_BYTES : 0), AFTER(nullptr)) \
 ROW(CHANGE_CATALOG, change_catalog, apply_change_catalog, TRAITS(OP_BY_LEADER), \
-    LEVEL(level_of_catalog(body)), VALIDATE(0), SPACE(0), AFTER(NULL)) \
+    LEVEL(level_of_catalog(body)), VALIDATE(0), SPACE(0), AFTER(nullptr)) \
 ROW(CHANGE_HOLD, change_hold, apply_change_hold, TRAITS(OP_BY_LEADER | OP_FREES), \
-    LEVEL(FEATURE_LEVEL_HOLDS), VALIDATE(0), SPACE(0), AFTER(NULL)) \
+    LEVEL(FEATURE_LEVEL_HOLDS), VALIDATE(0), SPACE(0), AFTER(nullptr)) \
 ROW(END_RETENTION, end_retention, apply_end_retention, TRAITS(OP_BY_LEADER), \
-    LEVEL(FEATURE_LEVEL_RETENTION), VALIDATE(0), SPACE(0), AFTER(NULL)) \
+    LEVEL(FEATURE_LEVEL_RETENTION), VALIDATE(0), SPACE(0), AFTER(nullptr)) \
 ROW(CHANGE_TRASH, change_trash, apply_change_trash, TRAITS(OP_BY_LEADER | OP_ORPHANS | OP_FREES), \
-    LEVEL(FEATURE_LEVEL_TRASH), VALIDATE(0), SPACE(0), AFTER(NULL)) \
+    LEVEL(FEATURE_LEVEL_TRASH), VALIDATE(0), SPACE(0), AFTER(nullptr)) \
 ROW(CHANGE_USAGE, change_usage, apply_change_usage, TRAITS(OP_BY_LEADER), \
-    LEVEL(FEATURE_LEVEL_USAGE), VALIDATE(0), SPACE(0), AFTER(NULL)) \
+    LEVEL(FEATURE_LEVEL_USAGE), VALIDATE(0), SPACE(0), AFTER(nullptr)) \
 ROW(CHANGE_FEED, change_feed, apply_change_feed, TRAITS(OP_BY_LEADER), \
-    LEVEL(FEATURE_LEVEL_COHERENCE), VALIDATE(0), SPACE(0), AFTER(NULL)) \
+    LEVEL(FEATURE_LEVEL_COHERENCE), VALIDATE(0), SPACE(0), AFTER(nullptr)) \
 ROW(CONFIRM_CLOSES, confirm_closes, apply_confirm_closes, TRAITS(OP_BY_LEADER), \
-    LEVEL(FEATURE_LEVEL_TRUE_EVENTS), VALIDATE(0), SPACE(0), AFTER(NULL)) \
+    LEVEL(FEATURE_LEVEL_TRUE_EVENTS), VALIDATE(0), SPACE(0), AFTER(nullptr)) \
 \
 /* The cluster map and the database itself */ \
 ROW(SET_MAP, set_map, apply_set_map, TRAITS(OP_BY_LEADER), LEVEL(0), \
     VALIDATE(validate_set_map(body, msg)), SPACE(0), AFTER(after_set_map)) \
-ROW(LEAP, leap, apply_leap, TRAITS(OP_BY_LEADER), LEVEL(0), VALIDATE(0), SPACE(0), AFTER(NULL)) \
+ROW(LEAP, leap, apply_leap, TRAITS(OP_BY_LEADER), LEVEL(0), VALIDATE(0), SPACE(0), AFTER(nullptr)) \
 ROW(MIGRATE, migrate, apply_migrate, TRAITS(OP_BY_LEADER), LEVEL(0), VALIDATE(0), SPACE(0), \
     AFTER(after_migrate)) \
 ROW(TAKE_DIGEST, take_digest, apply_take_digest, TRAITS(OP_BY_LEADER), LEVEL(0), \
@@ -312,7 +312,7 @@ ROW(TAKE_DIGEST, take_digest, apply_take_digest, TRAITS(OP_BY_LEADER), LEVEL(0),
 #define OP_PLAN_IN_PLAN(x) (x)
 /* clang-format on */
 
-#define OP_BODY_TYPE(member) typeof(*((Gabion__Op *)NULL)->member)
+#define OP_BODY_TYPE(member) typeof(*((Gabion__Op *)nullptr)->member)
 
 #define OP_CASE(id, member, value)               \
     case GABION__OP__BODY_##id: {                \

@@ -43,5 +43,5 @@ void stored_coding_take(struct stored_coding *search,
 
         search->request.offset = last->offset + last->length;
     }
-    gabion__get_layout_reply__free_unpacked(page, NULL);
+    gabion__get_layout_reply__free_unpacked(page, nullptr);
 }

@@ -34,7 +34,7 @@ const Gabion__BackupJob *backup_job_find(const Gabion__ListSnapshotsReply *list,
             return list->backup[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 uint64_t backup_job_age_ms(const Gabion__BackupJob *job,

@@ -36,7 +36,7 @@ static void rest(uint64_t time_ms)
 {
     const struct timespec time = { .tv_nsec = (long)time_ms * 1000000L };
 
-    (void)nanosleep(&time, NULL);
+    (void)nanosleep(&time, nullptr);
 }
 
 static struct shard_round round_of(ProtobufCMessage *request,
@@ -70,7 +70,7 @@ static void call_all(struct cluster_pause *pause,
 int cluster_pause_end(struct cluster_pause *pause)
 {
     call_all(pause, 0, 0);
-    return shard_calls_check(pause->calls, 0, NULL) == 0 ? 0 : -EAGAIN;
+    return shard_calls_check(pause->calls, 0, nullptr) == 0 ? 0 : -EAGAIN;
 }
 
 static void add_late(struct cluster_pause *pause, uint64_t session)
@@ -118,7 +118,7 @@ int cluster_pause_flush(struct rpc_client *rpc,
     /* The short calls only get past unresponsive nodes quickly. No attempt
      * follows this one, so the flush itself waits for a shard that is still
      * new, or whose leader resigns or fails meanwhile. */
-    (void)find_leaders(&pause, NULL);
+    (void)find_leaders(&pause, nullptr);
     rc = flush(&pause, FLUSH_MS + CALL_MS + LEADER_MS, msg);
     shard_calls_close(&calls);
     return rc;
@@ -161,7 +161,7 @@ static ProtobufCMessage *prepare_poll(void *context, uint32_t shard)
     struct polling *polling = context;
 
     leader_call_address(&polling->request.base, polling->calls->map, shard);
-    return polling->is_wanted[shard] ? &polling->request.base : NULL;
+    return polling->is_wanted[shard] ? &polling->request.base : nullptr;
 }
 
 static int pause_all(struct cluster_pause *pause,
@@ -187,7 +187,7 @@ static int pause_all(struct cluster_pause *pause,
             return rc;
         }
         rest(1);
-        round.request = NULL;
+        round.request = nullptr;
         round.attempt_ms = end_ms - clock_mono_ms();
     }
     return -EAGAIN;
@@ -229,7 +229,7 @@ static int attempt(struct cluster_pause *pause,
         rc = flush(pause, 0, msg);
         *is_flushed = rc == 0;
     }
-    if (rc == 0 && pause->prepare != NULL) {
+    if (rc == 0 && pause->prepare != nullptr) {
         rc = pause->prepare(pause, msg);
     }
     if (rc == 0) {
@@ -254,7 +254,7 @@ int cluster_pause_run(struct cluster_pause *pause, struct errmsg *msg)
             return rc;
         }
         errmsg_set(msg, "%s", "");
-        if (calls->should_abort != NULL &&
+        if (calls->should_abort != nullptr &&
             calls->should_abort(calls->context)) {
             return -ECANCELED;
         }

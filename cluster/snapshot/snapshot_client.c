@@ -45,25 +45,25 @@ static int take_page(Gabion__ListSnapshotsReply *list,
             return -ENOMEM;
         }
         list->snapshot[list->n_snapshot++] = page->snapshot[i];
-        page->snapshot[i] = NULL;
+        page->snapshot[i] = nullptr;
     }
     for (size_t i = 0; i < page->n_schedule; i++) {
         if (ARRAY_GROW(&list->schedule, list->n_schedule) != 0) {
             return -ENOMEM;
         }
         list->schedule[list->n_schedule++] = page->schedule[i];
-        page->schedule[i] = NULL;
+        page->schedule[i] = nullptr;
     }
     for (size_t i = 0; i < page->n_backup; i++) {
-        if (page->backup[i]->stored == NULL ||
-            page->backup[i]->verified == NULL) {
+        if (page->backup[i]->stored == nullptr ||
+            page->backup[i]->verified == nullptr) {
             return -EIO;
         }
         if (ARRAY_GROW(&list->backup, list->n_backup) != 0) {
             return -ENOMEM;
         }
         list->backup[list->n_backup++] = page->backup[i];
-        page->backup[i] = NULL;
+        page->backup[i] = nullptr;
     }
     list->leader = page->leader;
     list->next = page->next > list->next ? page->next : 0;
@@ -98,7 +98,7 @@ static int list_after(const struct snapshot_client *client,
     Gabion__ListSnapshotsReply *list = malloc(sizeof *list);
     bool has_more = true;
 
-    if (list == NULL) {
+    if (list == nullptr) {
         return -ENOMEM;
     }
     gabion__list_snapshots_reply__init(list);
@@ -124,7 +124,7 @@ int snapshot_client_list(const struct snapshot_client *client,
 
 void snapshot_list_free(Gabion__ListSnapshotsReply *list)
 {
-    gabion__list_snapshots_reply__free_unpacked(list, NULL);
+    gabion__list_snapshots_reply__free_unpacked(list, nullptr);
 }
 
 const Gabion__Snapshot *snapshot_list_find(
@@ -140,7 +140,7 @@ const Gabion__Snapshot *snapshot_list_find(
             return snapshot;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* A change may take long, so an empty page identifies the leader first. */
@@ -187,13 +187,13 @@ int snapshot_client_change(const struct snapshot_client *client,
     if (rc != 0) {
         return rc;
     }
-    if (ret_snapshot != NULL && reply->snapshot == NULL) {
+    if (ret_snapshot != nullptr && reply->snapshot == nullptr) {
         errmsg_set(msg, "the snapshot has been deleted");
         rc = -ENOENT;
-    } else if (ret_snapshot != NULL) {
+    } else if (ret_snapshot != nullptr) {
         *ret_snapshot = reply->snapshot;
-        reply->snapshot = NULL;
+        reply->snapshot = nullptr;
     }
-    gabion__change_snapshot_reply__free_unpacked(reply, NULL);
+    gabion__change_snapshot_reply__free_unpacked(reply, nullptr);
     return rc;
 }

@@ -54,4 +54,4 @@ MUST_CHECK int snapshot_client_change(const struct snapshot_client *client,
         client,                                                             \
         &CHANGE_SNAPSHOT_REQUEST(.action = GABION__SNAPSHOT_ACTION__##verb, \
                                  __VA_ARGS__),                              \
-        NULL, msg)
+        nullptr, msg)

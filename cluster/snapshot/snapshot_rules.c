@@ -30,7 +30,7 @@ enum period {
 
 int snapshot_check_name(const char *what, const char *name, struct errmsg *msg)
 {
-    const char *fault = NULL;
+    const char *fault = nullptr;
 
     if (strlen(name) > NAME_LENGTH_MAX) {
         errmsg_set(
@@ -47,7 +47,7 @@ int snapshot_check_name(const char *what, const char *name, struct errmsg *msg)
             fault = "contain '/', '@' or control characters";
         }
     }
-    if (fault != NULL) {
+    if (fault != nullptr) {
         errmsg_set(msg, "invalid %s name '%s': it may not %s", what, name,
                    fault);
         return -EINVAL;
@@ -236,7 +236,7 @@ uint64_t snapshot_schedule_capacity(const Gabion__SnapshotSchedule *schedule)
 bool snapshot_schedule_shortens(const Gabion__SnapshotSchedule *old,
                                 const Gabion__SnapshotSchedule *schedule)
 {
-    if (old == NULL || schedule->last < old->last) {
+    if (old == nullptr || schedule->last < old->last) {
         return true;
     }
     for (enum period period = PERIOD_HOUR; period < PERIODS; period++) {
@@ -244,8 +244,8 @@ bool snapshot_schedule_shortens(const Gabion__SnapshotSchedule *old,
             return true;
         }
     }
-    if (old->mirror != NULL || schedule->mirror != NULL) {
-        return old->mirror == NULL || schedule->mirror == NULL;
+    if (old->mirror != nullptr || schedule->mirror != nullptr) {
+        return old->mirror == nullptr || schedule->mirror == nullptr;
     }
     return snapshot_schedule_next(schedule, 0) < snapshot_schedule_next(old, 0);
 }
@@ -257,7 +257,7 @@ int snapshot_schedule_check(const Gabion__SnapshotSchedule *schedule,
         schedule->lock_s > SNAPSHOT_LOCK_S_MAX) {
         errmsg_set(msg, "the time of --every or --lock is too long");
     } else if (count_periods(schedule) == 0 &&
-               ((schedule->every_s == 0 && schedule->mirror == NULL) ||
+               ((schedule->every_s == 0 && schedule->mirror == nullptr) ||
                 schedule->last == 0)) {
         errmsg_set(msg, "a schedule needs --every with --last, or --hourly, "
                         "--daily, --weekly or --monthly");
@@ -275,7 +275,7 @@ int snapshot_schedule_check(const Gabion__SnapshotSchedule *schedule,
 
 int64_t snapshot_schedule_deadline(const Gabion__SnapshotSchedule *schedule)
 {
-    if (schedule->mirror != NULL) {
+    if (schedule->mirror != nullptr) {
         return MIRROR_DEADLINE;
     }
     return schedule->failure[0] != '\0' ? 0 : schedule->due_ms + GRACE_MS;
@@ -318,7 +318,7 @@ int64_t snapshot_mirror_age_ms(const Gabion__SnapshotSchedule *schedule,
                                int64_t now_ms)
 {
     const Gabion__MirrorReport *report = schedule->mirror->report;
-    int64_t since_ms = report != NULL && report->snapshot_ms > 0
+    int64_t since_ms = report != nullptr && report->snapshot_ms > 0
                            ? report->snapshot_ms
                            : schedule->due_ms;
 

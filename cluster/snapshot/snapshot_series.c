@@ -34,7 +34,7 @@ static int forecast(struct snapshot_series *series,
                     int64_t next_ms,
                     int64_t end_ms)
 {
-    struct times times = { NULL, 0 };
+    struct times times = { nullptr, 0 };
     int rc = 0;
 
     *series = (struct snapshot_series){ 0 };
@@ -49,12 +49,12 @@ static int forecast(struct snapshot_series *series,
         rc = add_time(&times, next_ms);
         next_ms = snapshot_schedule_next(schedule, next_ms);
     }
-    series->keeps = rc == 0 ? calloc(times.n + 1, sizeof(bool)) : NULL;
-    if (series->keeps != NULL) {
+    series->keeps = rc == 0 ? calloc(times.n + 1, sizeof(bool)) : nullptr;
+    if (series->keeps != nullptr) {
         snapshot_schedule_keep(schedule, times.ms, times.n, series->keeps);
     }
     free(times.ms);
-    return series->keeps != NULL ? 0 : -ENOMEM;
+    return series->keeps != nullptr ? 0 : -ENOMEM;
 }
 
 int snapshot_series_init(struct snapshot_series *series,
@@ -77,9 +77,9 @@ int snapshot_series_distrust(struct snapshot_series *series,
                              const Gabion__SnapshotSchedule *schedule,
                              int64_t time_ms)
 {
-    struct times times = { NULL, 0 };
+    struct times times = { nullptr, 0 };
     bool *keeps = calloc(series->n + 1, sizeof *keeps);
-    int rc = keeps != NULL ? 0 : -ENOMEM;
+    int rc = keeps != nullptr ? 0 : -ENOMEM;
 
     for (size_t i = 0; rc == 0 && i < series->n; i++) {
         if (series->snapshots[i]->created_ms <= time_ms) {
@@ -108,7 +108,7 @@ const Gabion__Snapshot *snapshot_series_newest(
             return list->snapshot[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 int snapshot_series_rank(const Gabion__ListSnapshotsReply *list,
@@ -137,9 +137,9 @@ void snapshot_series_spare(const Gabion__ListSnapshotsReply *list,
     const Gabion__Snapshot *newest =
         snapshot_series_newest(list, schedule->directory);
 
-    schedule->spared_number = old != NULL ? old->spared_number : 0;
-    schedule->spared_until_ms = old != NULL ? old->spared_until_ms : 0;
-    if (newest != NULL && snapshot_schedule_shortens(old, schedule)) {
+    schedule->spared_number = old != nullptr ? old->spared_number : 0;
+    schedule->spared_until_ms = old != nullptr ? old->spared_until_ms : 0;
+    if (newest != nullptr && snapshot_schedule_shortens(old, schedule)) {
         schedule->spared_number = newest->number;
         schedule->spared_until_ms = now_ms + RETENTION_GRACE_MS;
     }

@@ -207,7 +207,7 @@ int agreed_time_get(struct agreed_time *time, int64_t *ret_ns)
 {
     int rc = -EAGAIN;
 
-    if (time == NULL) {
+    if (time == nullptr) {
         *ret_ns = clock_local_ns();
         return 0;
     }
@@ -226,7 +226,7 @@ struct expiry_time agreed_time_get_expiry(struct agreed_time *time)
 {
     int64_t agreed_ms = clock_local_ns() / NS_PER_MS;
 
-    if (time == NULL) {
+    if (time == nullptr) {
         return (struct expiry_time){ agreed_ms, agreed_ms, agreed_ms, 0 };
     }
     LOCK_GUARD(&time->lock);
@@ -242,7 +242,7 @@ struct expiry_time agreed_time_get_expiry(struct agreed_time *time)
 
 struct expiry_clock agreed_time_get_clock(struct agreed_time *time)
 {
-    if (time == NULL) {
+    if (time == nullptr) {
         return (struct expiry_clock){ .time_ms = clock_local_ns() / NS_PER_MS };
     }
     LOCK_GUARD(&time->lock);
@@ -268,7 +268,7 @@ bool agreed_time_is_disputed(struct agreed_time *time)
 {
     bool is_disputed = false;
 
-    if (time != NULL) {
+    if (time != nullptr) {
         (void)pthread_mutex_lock(&time->lock);
         is_disputed = time->last_rc == -ERANGE;
         (void)pthread_mutex_unlock(&time->lock);
@@ -281,7 +281,7 @@ void agreed_time_refresh(struct agreed_time *time)
     int64_t until_ms = clock_mono_ms() + INT64_C(3) * CLOCK_POLL_MS;
     int64_t start_ms = clock_boot_ms();
 
-    if (time == NULL) {
+    if (time == nullptr) {
         return;
     }
     LOCK_GUARD(&time->lock);
@@ -328,7 +328,7 @@ int agreed_time_new(const struct agreed_time_config *config,
 {
     struct agreed_time *time = calloc(1, sizeof *time);
 
-    if (time == NULL) {
+    if (time == nullptr) {
         return -ENOMEM;
     }
     time->config = *config;
@@ -336,7 +336,7 @@ int agreed_time_new(const struct agreed_time_config *config,
         (struct clock_poll){ .rpc = config->rpc, .self = config->node };
     time->pause_ms = config->node != 0 ? PAUSE_MS_MIN : CLIENT_PERIOD_MS;
     time->local_boot_ns = read_local_boot_ns();
-    (void)pthread_mutex_init(&time->lock, NULL);
+    (void)pthread_mutex_init(&time->lock, nullptr);
     clock_cond_init(&time->measured);
     *ret_time = time;
     return 0;
@@ -358,7 +358,7 @@ void agreed_time_stop(struct agreed_time *time)
 
 void agreed_time_free(struct agreed_time *time)
 {
-    if (time == NULL) {
+    if (time == nullptr) {
         return;
     }
     agreed_time_stop(time);

@@ -99,7 +99,7 @@ static void run_queries(struct clock_poll *poll,
     int64_t start_ms = clock_mono_ms();
     struct rpc_peer *peer;
 
-    for (size_t i = 0; i < n && queue != NULL; i++) {
+    for (size_t i = 0; i < n && queue != nullptr; i++) {
         if (nodes[i].id == poll->self) {
             queries[i].wall = read_own();
         } else if (rpc_client_node(poll->rpc, nodes[i].id, nodes[i].address,
@@ -136,7 +136,7 @@ static struct clock_reading query_source(struct clock_poll *poll,
         map, poll->source != 0 ? poll->source : map->shards[0].replicas[0]);
     struct query query = { .is_open = false };
 
-    if (node != NULL) {
+    if (node != nullptr) {
         run_queries(poll, map->id, node, &query, 1);
     }
     return query.agreed;
@@ -156,7 +156,7 @@ static int hold_vote(struct clock_poll *poll,
     int rc = -ENOMEM;
 
     poll->n_read = n;
-    if (queries != NULL && readings != NULL) {
+    if (queries != nullptr && readings != nullptr) {
         run_queries(poll, cluster, nodes, queries, n);
         for (size_t i = 0; i < n; i++) {
             readings[i] = queries[i].wall;
@@ -207,13 +207,14 @@ static int vote_in_sample(struct clock_poll *poll,
     const struct cluster_node *node = cluster_map_node(map, poll->self);
     struct sample sample = { .n = 0 };
 
-    if (node != NULL) {
+    if (node != nullptr) {
         offer(&sample, node, true);
     }
     for (unsigned pass = 0; pass < 2; pass++) {
         struct topology_walk walk = topology_walk_from(map, poll->self);
 
-        while (sample.n < size && (node = topology_walk_next(&walk)) != NULL) {
+        while (sample.n < size &&
+               (node = topology_walk_next(&walk)) != nullptr) {
             offer(&sample, node, pass == 0);
         }
     }

@@ -40,14 +40,14 @@ static int add(struct trash_rules *rules,
     struct known_rule *known;
     size_t n_moves = 0;
 
-    if (find(rules, rule->ino) != NULL) {
+    if (find(rules, rule->ino) != nullptr) {
         return 0;
     }
     for (size_t i = 0; i < reply->n_move; i++) {
         n_moves += reply->move[i]->ino == rule->ino;
     }
     known = calloc(1, sizeof *known + n_moves * sizeof known->moves[0]);
-    if (known == NULL) {
+    if (known == nullptr) {
         return -ENOMEM;
     }
     for (size_t i = 0; i < reply->n_move; i++) {
@@ -60,7 +60,7 @@ static int add(struct trash_rules *rules,
     }
     known->rule = *rule;
     known->rule.base.n_unknown_fields = 0;
-    known->rule.base.unknown_fields = NULL;
+    known->rule.base.unknown_fields = nullptr;
     hash_table_insert(&rules->known, &known->link, hash_u64(rule->ino));
     return 0;
 }
@@ -73,7 +73,7 @@ static int fetch(struct trash_rules *rules, uint64_t directory)
     int rc;
 
     route.target = directory;
-    if (route.send == NULL) {
+    if (route.send == nullptr) {
         call.shard = call.map->slot_shard[ino_slot(directory)];
         call.timeout_ms = rules->timeout_ms;
         route = to_leader(&call);
@@ -82,7 +82,7 @@ static int fetch(struct trash_rules *rules, uint64_t directory)
     for (size_t i = 0; rc == 0 && i < reply->n_rule; i++) {
         rc = add(rules, reply->rule[i], reply);
     }
-    gabion__read_trash_reply__free_unpacked(reply, NULL);
+    gabion__read_trash_reply__free_unpacked(reply, nullptr);
     return rc;
 }
 
@@ -90,10 +90,10 @@ int trash_rules_get(struct trash_rules *rules,
                     uint64_t directory,
                     Gabion__TrashRule *ret_rule)
 {
-    int rc = find(rules, directory) != NULL ? 0 : fetch(rules, directory);
+    int rc = find(rules, directory) != nullptr ? 0 : fetch(rules, directory);
     const struct known_rule *known = find(rules, directory);
 
-    if (rc != 0 || known == NULL) {
+    if (rc != 0 || known == nullptr) {
         return rc != 0 ? rc : -EPROTO;
     }
     *ret_rule = known->rule;
@@ -108,7 +108,7 @@ int trash_rules_assume(struct trash_rules *rules,
     int rc = trash_rules_get(rules, directory, &present);
     struct known_rule *known = find(rules, directory);
 
-    if (known != NULL) {
+    if (known != nullptr) {
         known->rule.is_set = rule->is_set;
         known->rule.keep_s = rule->keep_s;
     }
@@ -117,7 +117,7 @@ int trash_rules_assume(struct trash_rules *rules,
 
 static uint64_t parent_at(const struct known_rule *known, int64_t time_ns)
 {
-    assert(known != NULL);
+    assert(known != nullptr);
     for (size_t i = 0; i < known->n_moves; i++) {
         if (known->moves[i].until_ns > time_ns) {
             return known->moves[i].ino;

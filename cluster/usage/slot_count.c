@@ -25,7 +25,7 @@ int slot_count_add(struct stub_route route,
         }
         rc = stats->count_next == 0 || stats->count_next > from ? 0 : -EPROTO;
         from = stats->count_next;
-        gabion__shard_stats_reply__free_unpacked(stats, NULL);
+        gabion__shard_stats_reply__free_unpacked(stats, nullptr);
     } while (rc == 0 && from != 0);
     return rc;
 }

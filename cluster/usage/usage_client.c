@@ -53,8 +53,8 @@ int usage_client_read(struct usage_client *client,
     int rc = call_usage(to_usage(client, shard), request, ret_reply);
 
     if (rc == 0 && (*ret_reply)->n_directory != request->n_directory) {
-        gabion__usage_reply__free_unpacked(*ret_reply, NULL);
-        *ret_reply = NULL;
+        gabion__usage_reply__free_unpacked(*ret_reply, nullptr);
+        *ret_reply = nullptr;
         return -EPROTO;
     }
     return rc;
@@ -66,16 +66,16 @@ int usage_client_change(struct usage_client *client,
                         Gabion__ChangeUsageReply *ret_reply)
 {
     Gabion__ChangeUsageReply *reply;
-    int rc = op != NULL && op->quota != NULL
+    int rc = op != nullptr && op->quota != nullptr
                  ? CALL_SET_QUOTA(to_usage(client, shard), &reply, .op = op)
                  : CALL_CHANGE_USAGE(to_usage(client, shard), &reply, .op = op);
 
-    if (rc == 0 && ret_reply != NULL) {
+    if (rc == 0 && ret_reply != nullptr) {
         gabion__change_usage_reply__init(ret_reply);
         ret_reply->n_deliveries = reply->n_deliveries;
         ret_reply->wait_ms = reply->wait_ms;
     }
-    gabion__change_usage_reply__free_unpacked(reply, NULL);
+    gabion__change_usage_reply__free_unpacked(reply, nullptr);
     return rc;
 }
 
@@ -96,7 +96,7 @@ int usage_client_list_quotas(struct usage_client *client,
             return rc;
         }
         request.ticket = reply->ticket;
-        gabion__list_quotas_reply__free_unpacked(reply, NULL);
+        gabion__list_quotas_reply__free_unpacked(reply, nullptr);
         (void)usleep(POLL_US);
     }
     return -ETIMEDOUT;
@@ -114,7 +114,7 @@ static int read_totals(struct usage_client *client,
                        size_t n)
 {
     uint64_t inos[USAGE_DIRECTORIES_MAX];
-    Gabion__UsageReply *reply = NULL;
+    Gabion__UsageReply *reply = nullptr;
     Gabion__UsageRequest request = USAGE_REQUEST(.directory = inos);
     int rc;
 
@@ -136,7 +136,7 @@ static int read_totals(struct usage_client *client,
             totals[i].is_known = true;
         }
     }
-    gabion__usage_reply__free_unpacked(reply, NULL);
+    gabion__usage_reply__free_unpacked(reply, nullptr);
     return rc;
 }
 
@@ -184,7 +184,7 @@ static int add_page(struct usage_client *client,
                     uint64_t directory,
                     struct children *children)
 {
-    Gabion__UsageReply *reply = NULL;
+    Gabion__UsageReply *reply = nullptr;
     size_t first = children->n;
     int rc =
         usage_client_read(client, shard_of(client, directory),
@@ -203,7 +203,7 @@ static int add_page(struct usage_client *client,
         *child = (struct usage_total){ .ino = reply->child[i]->ino };
         copy_name(child->name, reply->child[i]->name);
     }
-    gabion__usage_reply__free_unpacked(reply, NULL);
+    gabion__usage_reply__free_unpacked(reply, nullptr);
     return rc != 0 ? rc
                    : usage_client_totals(client, children->items + first,
                                          children->n - first);

@@ -48,7 +48,7 @@ bool validate_is_type(uint32_t mode)
 
 static bool has_nul(const ProtobufCBinaryData *bytes)
 {
-    return bytes->len > 0 && memchr(bytes->data, '\0', bytes->len) != NULL;
+    return bytes->len > 0 && memchr(bytes->data, '\0', bytes->len) != nullptr;
 }
 
 int validate_errno(int64_t error, struct errmsg *msg)
@@ -99,7 +99,7 @@ int validate_name(const ProtobufCBinaryData *name, struct errmsg *msg)
         return INVALID(msg, "invalid name length %zu", name->len);
     }
     return REQUIRE(
-        !has_nul(name) && memchr(name->data, '/', name->len) == NULL &&
+        !has_nul(name) && memchr(name->data, '/', name->len) == nullptr &&
             !wire_is_text(name, ".") && !wire_is_text(name, ".."),
         msg, "invalid name: it is '.' or '..', or contains '/' or NUL");
 }
@@ -135,7 +135,7 @@ int validate_block_key(const Gabion__BlockKey *key,
 {
     int rc;
 
-    if (key == NULL) {
+    if (key == nullptr) {
         return INVALID(msg, "the block key is missing");
     }
     rc = validate_object_id(&key->object, &ret_key->object, msg);
@@ -298,7 +298,7 @@ int validate_layout_reply(const Gabion__GetLayoutReply *reply,
     if (reply->error != 0) {
         return validate_errno(reply->error, msg);
     }
-    if (reply->attr == NULL) {
+    if (reply->attr == nullptr) {
         return INVALID(msg, "layout reply has no attributes");
     }
     rc = validate_attr(reply->attr, msg);
@@ -363,7 +363,7 @@ int validate_create(const Gabion__Create *op, struct errmsg *msg)
                              : op->target.len == 0,
                      msg, "invalid symbolic link target");
     }
-    return rc == 0 && op->presets != NULL ? validate_presets(op, msg) : rc;
+    return rc == 0 && op->presets != nullptr ? validate_presets(op, msg) : rc;
 }
 
 static int validate_link(const Gabion__Link *op, struct errmsg *msg)
@@ -474,7 +474,7 @@ int validate_commit(const Gabion__CommitWrites *op, struct errmsg *msg)
             rc = validate_extents(file->extent, file->n_extent, op->object,
                                   op->n_object, msg);
         }
-        if (rc == 0 && file->set != NULL) {
+        if (rc == 0 && file->set != nullptr) {
             rc = validate_file_set(file, msg);
         }
         for (size_t j = 0; j < file->n_hole && rc == 0; j++) {
@@ -516,14 +516,14 @@ static int validate_clone(const Gabion__Clone *op, struct errmsg *msg)
     if (rc == 0) {
         rc = validate_range(op->offset, op->length, msg);
     }
-    return rc != 0 || op->borrowed == NULL ? rc : validate_borrowed(op, msg);
+    return rc != 0 || op->borrowed == nullptr ? rc : validate_borrowed(op, msg);
 }
 
 /* The host name is logged, so it must not be able to forge a log line. */
 static int validate_open_session(const Gabion__OpenSession *op,
                                  struct errmsg *msg)
 {
-    const char *host = op->host != NULL ? op->host : "";
+    const char *host = op->host != nullptr ? op->host : "";
     size_t length = strnlen(host, NAME_LENGTH_MAX + 1);
     bool is_plain = length <= NAME_LENGTH_MAX;
 
@@ -536,7 +536,7 @@ static int validate_open_session(const Gabion__OpenSession *op,
 
 static int validate_take(const Gabion__TakeLease *op, struct errmsg *msg)
 {
-    int rc = REQUIRE(op->bytes == NULL ||
+    int rc = REQUIRE(op->bytes == nullptr ||
                          byte_set_is_valid(byte_set_decode(op->bytes)),
                      msg, "invalid bytes of a range lease");
 
@@ -653,7 +653,7 @@ int validate_op(const Gabion__Op *op, struct errmsg *msg)
                        op->sequence, op->acked);
     }
     /* All members of the union are pointers. */
-    if (op->body_case != GABION__OP__BODY__NOT_SET && op->create == NULL) {
+    if (op->body_case != GABION__OP__BODY__NOT_SET && op->create == nullptr) {
         return INVALID(msg, "op has no body");
     }
     if (op->n_seen > OP_SEEN_MAX) {
@@ -665,7 +665,7 @@ int validate_op(const Gabion__Op *op, struct errmsg *msg)
         return -EINVAL;
     }
     rc = validate_body(op, msg);
-    if (rc == 0 && op->cross_shard != NULL) {
+    if (rc == 0 && op->cross_shard != nullptr) {
         rc = validate_cross_shard(op, msg);
     }
     return rc != 0 || !op_has(op, OP_BY_CLIENT)

@@ -16,7 +16,7 @@ int validate_objects_list(const Gabion__ListObjectsReply *reply,
     struct object_id last = { 0, 0 };
     int rc = validate_errno(reply->error, msg);
 
-    if (after != NULL) {
+    if (after != nullptr) {
         last = *after;
     }
     if (rc == 0) {

@@ -43,19 +43,19 @@ int validate_loans(Gabion__Loan *const *loans, size_t n, struct errmsg *msg)
 static bool is_range_of(const Gabion__FileWrite *file, const Gabion__Clone *op)
 {
     const Gabion__Extent *last =
-        file->n_extent > 0 ? file->extent[file->n_extent - 1] : NULL;
+        file->n_extent > 0 ? file->extent[file->n_extent - 1] : nullptr;
 
     return file->ino == op->ino && file->end == op->offset + op->length &&
-           file->n_hole == 0 && !file->sets_size && file->set == NULL &&
-           (last == NULL || (file->extent[0]->offset >= op->offset &&
-                             last->offset + last->length <= file->end));
+           file->n_hole == 0 && !file->sets_size && file->set == nullptr &&
+           (last == nullptr || (file->extent[0]->offset >= op->offset &&
+                                last->offset + last->length <= file->end));
 }
 
 int validate_borrowed(const Gabion__Clone *op, struct errmsg *msg)
 {
     const Gabion__BorrowedExtents *borrowed = op->borrowed;
     const Gabion__CommitWrites *content = borrowed->content;
-    int rc = REQUIRE(content != NULL && content->n_file == 1 &&
+    int rc = REQUIRE(content != nullptr && content->n_file == 1 &&
                          content->n_object <= LOAN_OBJECTS_MAX &&
                          borrowed->n_loan == content->n_object,
                      msg, "a clone needs one file, and one loan per object");

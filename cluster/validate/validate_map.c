@@ -56,7 +56,8 @@ static int validate_node(const Gabion__Node *node,
         return INVALID(msg, "the zone name of node %" PRIu32 " is invalid",
                        node->id);
     }
-    if (node->address == NULL || rpc_address_check_listen(node->address) != 0 ||
+    if (node->address == nullptr ||
+        rpc_address_check_listen(node->address) != 0 ||
         rpc_address_target(node->address, target) != 0) {
         return INVALID(msg, "the address of node %" PRIu32 " is not host:port",
                        node->id);
@@ -125,7 +126,7 @@ static int validate_policy(const Gabion__ClusterMap *map, struct errmsg *msg)
     const Gabion__Policy *policy = map->policy;
     int rc;
 
-    if (policy == NULL) {
+    if (policy == nullptr) {
         return INVALID(msg, "the policy is missing");
     }
     rc = validate_coding(policy->k, policy->m, policy->unit, msg);
@@ -239,8 +240,8 @@ static int validate_slot_table(const Gabion__SlotTable *table,
     if (table->target.data[0] != table->shard.data[0]) {
         return INVALID(msg, "slot 0 has the root directory and cannot move");
     }
-    return REQUIRE(table->move == NULL || is_move_valid(table, n_shards), msg,
-                   "the move of slots is invalid");
+    return REQUIRE(table->move == nullptr || is_move_valid(table, n_shards),
+                   msg, "the move of slots is invalid");
 }
 
 /* Mark the initial slots of a shard. */
@@ -305,7 +306,7 @@ static int validate_shards(const Gabion__ClusterMap *map,
         rc = REQUIRE(served[slot], msg,
                      "metadata slot %zu is not assigned to a shard", slot);
     }
-    if (rc == 0 && map->slots != NULL) {
+    if (rc == 0 && map->slots != nullptr) {
         rc = validate_slot_table(map->slots, map->n_shard, msg);
     }
     return rc;
@@ -403,7 +404,7 @@ static int validate_confines(const Gabion__Client *client, struct errmsg *msg)
     bool is_marked =
         (client->id & CLUSTER_CONFINED_BITS) == CLUSTER_CONFINED_BITS;
 
-    if (confines == NULL) {
+    if (confines == nullptr) {
         return 0;
     }
     return REQUIRE(
@@ -427,14 +428,14 @@ int validate_limits(const Gabion__ClientLimits *limits, struct errmsg *msg)
 static bool has_other_number(const Gabion__Client *client,
                              const Gabion__Client *other)
 {
-    return client->confines == NULL || other->confines == NULL ||
+    return client->confines == nullptr || other->confines == nullptr ||
            client->confines->number != other->confines->number;
 }
 
 static bool has_other_access_key(const Gabion__Client *client,
                                  const Gabion__Client *other)
 {
-    return client->s3 == NULL || other->s3 == NULL ||
+    return client->s3 == nullptr || other->s3 == nullptr ||
            strcmp(client->s3->access_key, other->s3->access_key) != 0;
 }
 
@@ -445,7 +446,7 @@ static int validate_clients(const Gabion__ClusterMap *map, struct errmsg *msg)
     int rc = REQUIRE(map->n_client <= MAP_CLIENTS_MAX, msg,
                      "more than %u clients", MAP_CLIENTS_MAX);
 
-    if (rc == 0 && map->removed_copies != NULL) {
+    if (rc == 0 && map->removed_copies != nullptr) {
         rc = REQUIRE(map->removed_copies->n_copy <= CLUSTER_S3_REMOVED_MAX &&
                          cluster_revoked_is_valid(map->removed_copies),
                      msg, "too many or invalid revoked S3 users and keys");
@@ -458,10 +459,10 @@ static int validate_clients(const Gabion__ClusterMap *map, struct errmsg *msg)
         if (rc == 0) {
             rc = validate_confines(client, msg);
         }
-        if (rc == 0 && client->limits != NULL) {
+        if (rc == 0 && client->limits != nullptr) {
             rc = validate_limits(client->limits, msg);
         }
-        if (rc == 0 && client->s3 != NULL) {
+        if (rc == 0 && client->s3 != nullptr) {
             rc = cluster_s3_validate(client->name, client->s3, msg);
         }
         for (size_t j = 0; j < i && rc == 0; j++) {
@@ -517,10 +518,10 @@ int validate_cluster_map(const Gabion__ClusterMap *map, struct errmsg *msg)
 int validate_set_map(const Gabion__SetMap *op, struct errmsg *msg)
 {
     Gabion__ClusterMap *map =
-        gabion__cluster_map__unpack(NULL, op->map.len, op->map.data);
+        gabion__cluster_map__unpack(nullptr, op->map.len, op->map.data);
     int rc;
 
-    if (map == NULL) {
+    if (map == nullptr) {
         return INVALID(msg, "cannot decode the cluster map");
     }
     rc = validate_cluster_map(map, msg);
@@ -532,6 +533,6 @@ int validate_set_map(const Gabion__SetMap *op, struct errmsg *msg)
                      " does not follow version %" PRIu64,
                      map->version, op->version);
     }
-    gabion__cluster_map__free_unpacked(map, NULL);
+    gabion__cluster_map__free_unpacked(map, nullptr);
     return rc;
 }

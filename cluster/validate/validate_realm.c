@@ -46,7 +46,7 @@ static bool publishes_in_realm(const Gabion__Publish *op)
 {
     return is_same_realm(op->ino, op->parent) &&
            (op->from_parent == 0 || is_same_realm(op->ino, op->from_parent)) &&
-           (op->content == NULL || are_own_objects(op->content));
+           (op->content == nullptr || are_own_objects(op->content));
 }
 
 /* The trash may have the root of a realm. */
@@ -61,7 +61,7 @@ static bool links_in_realm(const Gabion__Link *op)
 static bool clones_in_realm(const Gabion__Clone *op)
 {
     return is_same_realm(op->ino, op->source) &&
-           (op->borrowed == NULL || are_own_objects(op->borrowed->content));
+           (op->borrowed == nullptr || are_own_objects(op->borrowed->content));
 }
 
 bool validate_is_in_realm(const Gabion__Op *op)

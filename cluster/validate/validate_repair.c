@@ -108,7 +108,7 @@ int validate_move(const Gabion__MoveExtents *op, struct errmsg *msg)
     uint64_t size = 0;
     int rc;
 
-    if (op->object == NULL) {
+    if (op->object == nullptr) {
         return INVALID(msg, "the target object is missing");
     }
     rc = validate_object_info(op->object, msg);

@@ -27,7 +27,7 @@ static int validate_snapshot(const Gabion__ShardSnapshot *snapshot,
 
 int validate_change_history(const Gabion__ChangeHistory *op, struct errmsg *msg)
 {
-    if (op->snapshot != NULL) {
+    if (op->snapshot != nullptr) {
         return validate_snapshot(op->snapshot, 0, EPOCH_MAX, msg);
     }
     return REQUIRE(op->action == GABION__HISTORY_ACTION__HISTORY_PRUNE, msg,
@@ -39,7 +39,7 @@ static int validate_transfer(const Gabion__SlotTransfer *move,
 {
     struct slot_set slots;
 
-    if (move == NULL || move->slots.len != sizeof slots) {
+    if (move == nullptr || move->slots.len != sizeof slots) {
         return INVALID(msg, "a move needs a set of %u slots", METADATA_SLOTS);
     }
     if (move->number == 0 || move->from >= SHARDS_MAX ||
@@ -76,13 +76,13 @@ static int validate_row(const Gabion__SlotRow *row, struct errmsg *msg)
 
 static int validate_chunk(const Gabion__SlotChunk *chunk, struct errmsg *msg)
 {
-    int rc = REQUIRE(chunk->next != NULL && chunk->n_loan == chunk->n_object &&
-                         chunk->n_object <= LOAN_OBJECTS_MAX &&
-                         chunk->next_sequence <= INT64_MAX &&
-                         chunk->epoch <= EPOCH_MAX,
-                     msg, "a chunk needs a cursor, and one loan per object");
+    int rc = REQUIRE(
+        chunk->next != nullptr && chunk->n_loan == chunk->n_object &&
+            chunk->n_object <= LOAN_OBJECTS_MAX &&
+            chunk->next_sequence <= INT64_MAX && chunk->epoch <= EPOCH_MAX,
+        msg, "a chunk needs a cursor, and one loan per object");
 
-    if (rc == 0 && chunk->next->after != NULL) {
+    if (rc == 0 && chunk->next->after != nullptr) {
         rc = validate_row(chunk->next->after, msg);
     }
     for (size_t i = 0; rc == 0 && i < chunk->n_row; i++) {
@@ -113,5 +113,6 @@ int validate_move_slots(const Gabion__MoveSlots *op, struct errmsg *msg)
                      "row count %" PRIu32 " is not in 1..%u", op->rows_max,
                      LOAN_OBJECTS_MAX);
     }
-    return rc == 0 && op->chunk != NULL ? validate_chunk(op->chunk, msg) : rc;
+    return rc == 0 && op->chunk != nullptr ? validate_chunk(op->chunk, msg)
+                                           : rc;
 }

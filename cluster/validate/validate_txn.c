@@ -9,7 +9,7 @@
 
 static int validate_new_inode(const Gabion__TxnInode *inode, struct errmsg *msg)
 {
-    if (inode == NULL || inode->attr == NULL) {
+    if (inode == nullptr || inode->attr == nullptr) {
         return INVALID(msg, "transaction step has no inode");
     }
     if (inode->access_acl.len > XATTR_VALUE_MAX ||
@@ -43,7 +43,7 @@ static int validate_publish_step(const Gabion__TxnStep *step,
 {
     int rc;
 
-    if (step->publish == NULL || step->publish->ino != step->ino) {
+    if (step->publish == nullptr || step->publish->ino != step->ino) {
         return INVALID(msg, "transaction step does not publish its inode");
     }
     rc = validate_publish(step->publish, msg);
@@ -130,8 +130,8 @@ int validate_txn_begin(const Gabion__TxnBegin *op, struct errmsg *msg)
     if (rc == 0) {
         rc = validate_steps(op->step, op->n_step, msg);
     }
-    return rc == 0 && op->create != NULL ? validate_create(op->create, msg)
-                                         : rc;
+    return rc == 0 && op->create != nullptr ? validate_create(op->create, msg)
+                                            : rc;
 }
 
 int validate_txn_part(uint64_t number, uint32_t part, struct errmsg *msg)
@@ -223,20 +223,20 @@ int validate_txn_request(const Gabion__TxnRequest *request, struct errmsg *msg)
     switch (request->body_case) {
     case GABION__TXN_REQUEST__BODY_OP:
         rc = REQUIRE(
-            request->op != NULL &&
+            request->op != nullptr &&
                 (op_has(request->op, OP_TXN) || op_is_of_peer(request->op)) &&
                 request->n_more == 0,
             msg, "op is not a transaction op");
         return rc != 0 ? rc : validate_op(request->op, msg);
     case GABION__TXN_REQUEST__BODY_PEEK:
-        if (request->peek == NULL || request->peek->ino > INT64_MAX) {
+        if (request->peek == nullptr || request->peek->ino > INT64_MAX) {
             return INVALID(msg, "inode number is out of range");
         }
         return request->peek->name.len > 0
                    ? validate_name(&request->peek->name, msg)
                    : 0;
     case GABION__TXN_REQUEST__BODY_STATUS:
-        return REQUIRE(request->status != NULL, msg,
+        return REQUIRE(request->status != nullptr, msg,
                        "transaction status request is empty");
     default:
         return INVALID(msg, "unknown transaction request type %d",

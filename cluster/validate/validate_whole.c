@@ -19,7 +19,7 @@ int validate_condition(const Gabion__Condition *condition, struct errmsg *msg)
 {
     int rc;
 
-    if (condition == NULL) {
+    if (condition == nullptr) {
         return 0;
     }
     switch (condition->kind) {
@@ -61,7 +61,7 @@ static int validate_retention(const Gabion__Retention *retention,
 {
     bool has_period;
 
-    if (retention == NULL) {
+    if (retention == nullptr) {
         return 0;
     }
     has_period = retention->mode != GABION__RETENTION_MODE__RETENTION_NONE;
@@ -85,7 +85,7 @@ int validate_set_retention(const Gabion__Op *op, struct errmsg *msg)
     if (rc == 0) {
         rc = REQUIRE(protobuf_c_enum_descriptor_get_value(
                          &gabion__pin_change__descriptor,
-                         (int)op->set_retention->pin) != NULL,
+                         (int)op->set_retention->pin) != nullptr,
                      msg, "unknown change of a pin");
     }
     return rc != 0 ? rc : validate_retention(op->set_retention->retention, msg);
@@ -140,10 +140,10 @@ static int validate_source(const Gabion__Publish *op, struct errmsg *msg)
     case GABION__PUBLISH_SOURCE__PUBLISH_NEW:
     case GABION__PUBLISH_SOURCE__PUBLISH_DRAFT:
         return REQUIRE(
-            op->properties != NULL && !has_from && op->content_version == 0,
+            op->properties != nullptr && !has_from && op->content_version == 0,
             msg, "an unpublished file needs properties, and has no old name");
     case GABION__PUBLISH_SOURCE__PUBLISH_LINKED:
-        if (op->properties != NULL && op->properties->retention != NULL) {
+        if (op->properties != nullptr && op->properties->retention != nullptr) {
             return INVALID(msg,
                            "only a new file is published with a retention");
         }
@@ -167,17 +167,17 @@ int validate_publish(const Gabion__Publish *op, struct errmsg *msg)
     if (rc == 0) {
         rc = validate_source(op, msg);
     }
-    if (rc == 0 && op->properties != NULL) {
+    if (rc == 0 && op->properties != nullptr) {
         rc = validate_properties(op->properties, msg);
     }
-    return rc == 0 && op->content != NULL ? validate_content(op, msg) : rc;
+    return rc == 0 && op->content != nullptr ? validate_content(op, msg) : rc;
 }
 
 int validate_publish_op(const Gabion__Op *op, struct errmsg *msg)
 {
     const Gabion__FileProperties *properties = op->publish->properties;
 
-    if (properties != NULL && properties->retention != NULL &&
+    if (properties != nullptr && properties->retention != nullptr &&
         !op->manages_retention) {
         return INVALID(msg, "the op may not set retention");
     }
@@ -201,7 +201,7 @@ int validate_annotate(const Gabion__Annotate *op, struct errmsg *msg)
     if (rc == 0) {
         rc = validate_annotation(&op->annotation, msg);
     }
-    if (rc != 0 || op->set == NULL) {
+    if (rc != 0 || op->set == nullptr) {
         return rc;
     }
     if (op->set->ino != op->ino ||
@@ -261,7 +261,7 @@ static int validate_info(const Gabion__InodeInfo *info, struct errmsg *msg)
 {
     int rc;
 
-    if (info->error != 0 || info->attr == NULL) {
+    if (info->error != 0 || info->attr == nullptr) {
         return INVALID(msg, "reply has no attributes for an inode");
     }
     rc = validate_attr(info->attr, msg);
@@ -292,7 +292,7 @@ static int validate_inspected(const Gabion__InodeQuery *query,
         return INVALID(msg, "reply does not describe inode %" PRIu64,
                        query->ino);
     }
-    if (info->layout == NULL) {
+    if (info->layout == nullptr) {
         return REQUIRE(query->n_extents == 0 || !is_complete ||
                            !S_ISREG(info->attr->mode),
                        msg, "reply has no layout for a file");
@@ -349,7 +349,7 @@ int validate_list_by_name_reply(const Gabion__ListByNameRequest *request,
     rc = REQUIRE(
         reply->n_entry <= request->limit && (reply->end || reply->n_entry > 0),
         msg, "listing has an invalid number of entries: %zu", reply->n_entry);
-    if (rc == 0 && reply->directory != NULL) {
+    if (rc == 0 && reply->directory != nullptr) {
         rc = validate_info(reply->directory, msg);
     }
     for (size_t i = 0; i < reply->n_entry && rc == 0; i++) {

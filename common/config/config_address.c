@@ -11,7 +11,7 @@
 /* Whether the text has a colon outside the brackets of an IPv6 address. */
 static bool has_port(const char *text, size_t length)
 {
-    return memchr(text, ':', length) != NULL && text[length - 1] != ']';
+    return memchr(text, ':', length) != nullptr && text[length - 1] != ']';
 }
 
 /* Copy the text, adding the port if it has none. NULL: out of memory. */
@@ -22,8 +22,9 @@ static char *with_port(const char *text, size_t length, uint16_t port)
     if (port == 0 || has_port(text, length)) {
         return strndup(text, length);
     }
-    return asprintf(&address, "%.*s:%u", (int)length, text, port) >= 0 ? address
-                                                                       : NULL;
+    return asprintf(&address, "%.*s:%u", (int)length, text, port) >= 0
+               ? address
+               : nullptr;
 }
 
 static int refuse(const char *text,
@@ -55,7 +56,7 @@ static int parse_address(const char *text,
 
     length = config_trim(&text, length);
     address = with_port(text, length, CONFIG_NODE_PORT);
-    if (address == NULL) {
+    if (address == nullptr) {
         return -ENOMEM;
     }
     if (rpc_address_target(address, target) != 0) {
@@ -119,8 +120,8 @@ int config_parse_listen(const char *text,
                         struct errmsg *msg)
 {
     size_t length = config_trim(&text, SIZE_MAX);
-    const char *host = NULL;
-    char *address = NULL;
+    const char *host = nullptr;
+    char *address = nullptr;
     size_t skip = 0;
 
     length = strip_url(&text, length);
@@ -130,13 +131,13 @@ int config_parse_listen(const char *text,
         host = "0.0.0.0";
         skip = text[0] == '*' ? 2 : 1;
     }
-    if (host == NULL) {
+    if (host == nullptr) {
         address = with_port(text, length, default_port);
     } else if (asprintf(&address, "%s:%.*s", host, (int)(length - skip),
                         text + skip) < 0) {
-        address = NULL;
+        address = nullptr;
     }
-    if (address == NULL) {
+    if (address == nullptr) {
         return -ENOMEM;
     }
     if (rpc_address_check_listen(address) != 0) {

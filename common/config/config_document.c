@@ -29,7 +29,7 @@ static const char *scan_json(struct scan *scan, const char *c)
         }
     }
     scan->has_bad_string = is_in_string;
-    return NULL;
+    return nullptr;
 }
 
 static const char *scan_xml(struct scan *scan, const char *c)
@@ -49,7 +49,7 @@ static const char *scan_xml(struct scan *scan, const char *c)
             scan->depth++;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static bool has_only_comment(const char *text)
@@ -65,32 +65,32 @@ int config_document_read(struct text_file *file,
 {
     bool is_json = *start == '{';
     const char *line = start;
-    const char *end = NULL;
+    const char *end = nullptr;
     struct scan scan = { 0 };
     size_t size;
     FILE *text = open_memstream(ret_text, &size);
 
-    while (text != NULL && line != NULL && !file->line_has_nul) {
+    while (text != nullptr && line != nullptr && !file->line_has_nul) {
         if (!has_only_comment(line)) {
             end = is_json ? scan_json(&scan, line) : scan_xml(&scan, line);
             (void)fwrite(line, 1,
-                         end != NULL ? (size_t)(end - line) : strlen(line),
+                         end != nullptr ? (size_t)(end - line) : strlen(line),
                          text);
         }
-        if (end != NULL || scan.has_bad_string) {
+        if (end != nullptr || scan.has_bad_string) {
             break;
         }
         (void)fputc('\n', text);
         line = text_file_next_line(file);
     }
-    if (text == NULL || fclose(text) != 0) {
+    if (text == nullptr || fclose(text) != 0) {
         errmsg_set(msg, "%s", err_text(ENOMEM));
         return -ENOMEM;
     }
     if (scan.has_bad_string) {
         errmsg_set(msg, "a string of this document does not end in line %u",
                    file->line_number);
-    } else if (end == NULL) {
+    } else if (end == nullptr) {
         errmsg_set(msg,
                    "this document does not end: add the missing %s, or quote a "
                    "value that is none",

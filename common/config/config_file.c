@@ -43,7 +43,7 @@ static char *find_comment(char *text, const char *markers)
 {
     char *c = text;
 
-    while (*c != '\0' && (c == text || strchr(markers, *c) == NULL ||
+    while (*c != '\0' && (c == text || strchr(markers, *c) == nullptr ||
                           !isblank((unsigned char)c[-1]))) {
         c++;
     }
@@ -63,15 +63,15 @@ static char *unquote(char *value)
         size_t n = strlen(quotes[i][0]);
         char *end = strncmp(value, quotes[i][0], n) == 0
                         ? strstr(value + n, quotes[i][1])
-                        : NULL;
+                        : nullptr;
 
-        if (end != NULL &&
-            strchr("#;", end[n + strspn(end + n, " \t")]) != NULL) {
+        if (end != nullptr &&
+            strchr("#;", end[n + strspn(end + n, " \t")]) != nullptr) {
             *end = '\0';
             return value + n;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Release 0.1 took quotes and '#' for part of a value, and may have created
@@ -79,19 +79,19 @@ static char *unquote(char *value)
  * directory, or a file such as "key #2.pem". Returns a copy of it, or NULL. */
 static char *find_literal_path(const char *value)
 {
-    char *copy = strpbrk(value, "#\"'") != NULL ? strdup(value) : NULL;
+    char *copy = strpbrk(value, "#\"'") != nullptr ? strdup(value) : nullptr;
     struct stat st;
 
-    if (copy == NULL) {
-        return NULL;
+    if (copy == nullptr) {
+        return nullptr;
     }
     *find_comment(copy, ";") = '\0';
     if (stat(config_trim_in_place(copy), &st) == 0 &&
-        (S_ISDIR(st.st_mode) || strstr(copy, "# ") == NULL)) {
+        (S_ISDIR(st.st_mode) || strstr(copy, "# ") == nullptr)) {
         return copy;
     }
     free(copy);
-    return NULL;
+    return nullptr;
 }
 
 /* Remove the comment, quotes and white space from what follows the '='. */
@@ -99,7 +99,7 @@ static char *clean_value(char *text)
 {
     char *quoted = unquote(text + strspn(text, " \t"));
 
-    if (quoted != NULL) {
+    if (quoted != nullptr) {
         return quoted;
     }
     *find_comment(text, "#;") = '\0';
@@ -130,10 +130,10 @@ static bool is_section(const char *section,
 static const char *show_suffix(const struct config_format *format,
                                const char *section)
 {
-    if (strchr(section, ' ') == NULL) {
+    if (strchr(section, ' ') == nullptr) {
         return "";
     }
-    return format->begin_section != NULL ? "NAME" : "N";
+    return format->begin_section != nullptr ? "NAME" : "N";
 }
 
 static void describe_section(struct reader *reader)
@@ -144,7 +144,7 @@ static void describe_section(struct reader *reader)
 
     (void)snprintf(word, sizeof word, "%.*s",
                    (int)strcspn(reader->section, " "), reader->section);
-    for (size_t i = 0; format->tables[i] != NULL; i++) {
+    for (size_t i = 0; format->tables[i] != nullptr; i++) {
         const char *section = format->tables[i]->section;
         char known[SECTION_SIZE], shown[SECTION_SIZE];
 
@@ -161,19 +161,19 @@ static void describe_section(struct reader *reader)
 static void describe_unknown(struct reader *reader, const char *name)
 {
     const struct config_format *format = reader->format;
-    const struct setting_table *elsewhere = NULL;
+    const struct setting_table *elsewhere = nullptr;
     struct suggestion near = { .word = name };
     bool has_section = false;
     const char *suffix;
 
-    assert(format->tables[0] != NULL);
-    for (size_t i = 0; format->tables[i] != NULL; i++) {
+    assert(format->tables[0] != nullptr);
+    for (size_t i = 0; format->tables[i] != nullptr; i++) {
         const struct setting_table *table = format->tables[i];
 
         if (is_section(table->section, reader->section, &suffix)) {
             has_section = true;
             (void)setting_find(table, name, &near);
-        } else if (setting_find(table, name, NULL) != NULL) {
+        } else if (setting_find(table, name, nullptr) != nullptr) {
             elsewhere = table;
         }
     }
@@ -183,7 +183,7 @@ static void describe_unknown(struct reader *reader, const char *name)
                    show_suffix(format, format->tables[0]->section));
     } else if (!has_section) {
         describe_section(reader);
-    } else if (elsewhere != NULL) {
+    } else if (elsewhere != nullptr) {
         errmsg_set(&reader->why,
                    "unknown key '%s' in section [%s]: move it to [%s%s]", name,
                    reader->section, elsewhere->section,
@@ -200,17 +200,17 @@ static const struct setting *find_key(const struct reader *reader,
                                       const char *name,
                                       struct setting_input *input)
 {
-    for (size_t i = 0; reader->format->tables[i] != NULL; i++) {
+    for (size_t i = 0; reader->format->tables[i] != nullptr; i++) {
         const struct setting_table *table = reader->format->tables[i];
-        const struct setting *key = setting_find(table, name, NULL);
+        const struct setting *key = setting_find(table, name, nullptr);
 
-        if (key != NULL &&
+        if (key != nullptr &&
             is_section(table->section, reader->section, &input->suffix)) {
             input->style = table->style;
             return key;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static bool has_seen(const struct reader *reader,
@@ -236,7 +236,7 @@ static int take_key(struct reader *reader, const char *name, const char *value)
     const struct setting *key = find_key(reader, name, &input);
     int rc;
 
-    if (key == NULL) {
+    if (key == nullptr) {
         describe_unknown(reader, name);
         return reader->format->ignores_unknown ? 0 : -EINVAL;
     }
@@ -276,7 +276,7 @@ static int begin_section(struct reader *reader)
                                    .line = reader->line };
 
     reader->n_seen = 0; /* no section is repeated */
-    for (size_t i = 0; format->tables[i] != NULL; i++) {
+    for (size_t i = 0; format->tables[i] != nullptr; i++) {
         if (is_section(format->tables[i]->section, reader->section,
                        &input.suffix)) {
             return format->begin_section(format->tables[i], &input);
@@ -290,16 +290,16 @@ static int take_section(struct reader *reader, char *line)
 {
     char *end = strchr(line, ']');
 
-    if (end == NULL) {
+    if (end == nullptr) {
         return fail_syntax(reader, "");
     }
     *end = '\0';
     (void)snprintf(reader->section, sizeof reader->section, "%s",
                    config_trim_in_place(line + 1));
-    if (reader->format->begin_section == NULL) {
+    if (reader->format->begin_section == nullptr) {
         return 0;
     }
-    return strchr("#;", *config_trim_in_place(end + 1)) != NULL
+    return strchr("#;", *config_trim_in_place(end + 1)) != nullptr
                ? begin_section(reader)
                : fail_syntax(reader, "");
 }
@@ -308,7 +308,7 @@ static int take_flag(struct reader *reader, const char *name)
 {
     struct suggestion near = { .word = name };
 
-    for (size_t i = 0; reader->format->tables[i] != NULL; i++) {
+    for (size_t i = 0; reader->format->tables[i] != nullptr; i++) {
         const struct setting_table *table = reader->format->tables[i];
 
         for (size_t j = 0; j < table->n_rows; j++) {
@@ -330,7 +330,7 @@ static int take_document(struct reader *reader,
                          const char *name,
                          const char *start)
 {
-    char *text = NULL;
+    char *text = nullptr;
     int rc = config_document_read(&reader->file, start, &text, &reader->why);
 
     if (rc == 0) {
@@ -356,11 +356,11 @@ static int take_setting(struct reader *reader, char *line)
     value = separator;
     if (reader->format->has_documents &&
         config_trim(&value, strlen(value)) > 0 &&
-        strchr("{<", *value) != NULL) {
+        strchr("{<", *value) != nullptr) {
         return take_document(reader, config_trim_in_place(line), value);
     }
     path = find_literal_path(separator + strspn(separator, " \t"));
-    value = path != NULL ? path : clean_value(separator);
+    value = path != nullptr ? path : clean_value(separator);
     if (strlen(value) > LINE_LENGTH_MAX && !reader->format->has_long_values) {
         errmsg_set(&reader->why, "the line is longer than %d characters",
                    LINE_LENGTH_MAX);
@@ -378,7 +378,7 @@ static int take_lines(struct reader *reader)
     char *line;
     int rc = 0;
 
-    while (rc == 0 && (line = text_file_next_line(file)) != NULL) {
+    while (rc == 0 && (line = text_file_next_line(file)) != nullptr) {
         reader->line = file->line_number;
         if (file->line_has_nul) {
             errmsg_set(&reader->why, "the line contains a NUL byte");
@@ -387,7 +387,7 @@ static int take_lines(struct reader *reader)
         line = config_trim_in_place(line);
         if (*line == '[') {
             rc = take_section(reader, line);
-        } else if (strchr("#;", *line) == NULL) {
+        } else if (strchr("#;", *line) == nullptr) {
             rc = take_setting(reader, line);
         }
     }
@@ -399,7 +399,7 @@ static int check_required(const struct reader *reader,
                           const char *path,
                           struct errmsg *msg)
 {
-    bool is_numbered = strchr(table->section, ' ') != NULL;
+    bool is_numbered = strchr(table->section, ' ') != nullptr;
 
     for (size_t i = 0; i < table->n_rows && !is_numbered; i++) {
         const struct setting *key = setting_at(table, i);
@@ -429,7 +429,7 @@ int config_read(const char *path,
     if (rc != 0) {
         errmsg_set(msg, "%s:%u: %s", path, reader.line, reader.why.text);
     }
-    for (size_t i = 0; rc == 0 && format->tables[i] != NULL; i++) {
+    for (size_t i = 0; rc == 0 && format->tables[i] != nullptr; i++) {
         rc = check_required(&reader, format->tables[i], path, msg);
     }
     free(reader.seen);

@@ -250,8 +250,8 @@ static uint64_t size_factor(struct cursor unit)
         return 1;
     }
     prefix = strchr(size_prefixes, toupper((unsigned char)*unit.next++));
-    if (prefix == NULL || !(is_rest(unit, "") || is_rest(unit, "B") ||
-                            is_rest(unit, "i") || is_rest(unit, "iB"))) {
+    if (prefix == nullptr || !(is_rest(unit, "") || is_rest(unit, "B") ||
+                               is_rest(unit, "i") || is_rest(unit, "iB"))) {
         return 0;
     }
     return UINT64_C(1) << 10 * (prefix - size_prefixes + 1);
@@ -342,7 +342,7 @@ static uint64_t take_time_unit(struct cursor *cursor)
         return 0;
     }
     for (size_t i = 0; i < sizeof time_units / sizeof *time_units; i++) {
-        for (const char *const *name = time_units[i].names; *name != NULL;
+        for (const char *const *name = time_units[i].names; *name != nullptr;
              name++) {
             if (is_rest(unit, *name)) {
                 return time_units[i].ms;

@@ -25,7 +25,7 @@ static void complete_source(struct mountpoint_line *line)
     size_t n = strlen(line->source);
 
     if (mountpoint_is_gabion(line) && n > 0 && n + 1 < sizeof line->source &&
-        line->source[n - 1] == ':' && strchr(line->source, '/') == NULL) {
+        line->source[n - 1] == ':' && strchr(line->source, '/') == nullptr) {
         memcpy(line->source + n, "/", 2);
     }
 }
@@ -35,12 +35,12 @@ static unsigned long get_number(struct libmnt_fs *row,
                                 const char *type,
                                 const char *option)
 {
-    char *value = NULL;
+    char *value = nullptr;
 
     return strncmp(mnt_fs_get_fstype(row), type, strlen(type)) == 0 &&
-                   mnt_fs_get_option(row, option, &value, NULL) == 0 &&
-                   value != NULL
-               ? strtoul(value, NULL, 10)
+                   mnt_fs_get_option(row, option, &value, nullptr) == 0 &&
+                   value != nullptr
+               ? strtoul(value, nullptr, 10)
                : 0;
 }
 
@@ -48,10 +48,10 @@ struct mountpoint_table mountpoint_table_read(FILE *file)
 {
     struct mountpoint_table table = { .rc = -errno };
 
-    if (file != NULL) {
+    if (file != nullptr) {
         table.rows = mnt_new_table();
         table.next = mnt_new_iter(MNT_ITER_FORWARD);
-        table.rc = table.rows != NULL && table.next != NULL
+        table.rc = table.rows != nullptr && table.next != nullptr
                        ? mnt_table_parse_stream(table.rows, file, "")
                        : -ENOMEM;
         (void)fclose(file);
@@ -61,7 +61,7 @@ struct mountpoint_table mountpoint_table_read(FILE *file)
 
 void mountpoint_table_close(struct mountpoint_table *table)
 {
-    if (table->rows != NULL || table->next != NULL) {
+    if (table->rows != nullptr || table->next != nullptr) {
         mnt_free_iter(table->next);
         mnt_unref_table(table->rows);
     }
@@ -74,7 +74,7 @@ bool mountpoint_next(struct mountpoint_table *table,
 {
     struct libmnt_fs *row;
 
-    if (table->rows == NULL || table->rc != 0) {
+    if (table->rows == nullptr || table->rc != 0) {
         return false;
     }
     if (mnt_table_next_fs(table->rows, table->next, &row) != 0) {
@@ -95,7 +95,7 @@ bool mountpoint_next(struct mountpoint_table *table,
     ret_line->has_read_only_filesystem =
         strncmp(mnt_fs_get_fs_options(row), "ro", 2) == 0;
     ret_line->is_idmapped =
-        strstr(mnt_fs_get_vfs_options(row), ",idmapped") != NULL;
+        strstr(mnt_fs_get_vfs_options(row), ",idmapped") != nullptr;
     ret_line->is_shared = false;
     complete_source(ret_line);
     return true;

@@ -31,11 +31,11 @@ const struct setting *setting_find(const struct setting_table *table,
         if (config_is_same_key(setting->name, name)) {
             return setting;
         }
-        if (near != NULL) {
+        if (near != nullptr) {
             suggestion_offer(near, setting->name);
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 int setting_set(const struct setting *setting,
@@ -55,9 +55,10 @@ int setting_init(const struct setting_table *table, void *target)
     for (size_t i = 0; i < table->n_rows && rc == 0; i++) {
         const struct setting *setting = setting_at(table, i);
 
-        if (setting->initial != NULL && setting->initial != setting_required) {
+        if (setting->initial != nullptr &&
+            setting->initial != setting_required) {
             rc = setting_set(setting, table->style, target, setting->initial,
-                             NULL);
+                             nullptr);
         }
     }
     assert(rc == 0 || rc == -ENOMEM); /* every default is valid */
@@ -78,12 +79,12 @@ void setting_close(const struct setting_table *table, void *target)
 
 bool setting_is_flag(const struct setting *setting)
 {
-    return setting->type != NULL && setting->type->is_flag;
+    return setting->type != nullptr && setting->type->is_flag;
 }
 
 const char *setting_syntax(const struct setting *setting)
 {
-    return setting->type != NULL ? setting->type->syntax : setting->syntax;
+    return setting->type != nullptr ? setting->type->syntax : setting->syntax;
 }
 
 int setting_refuse(const struct setting_input *input, const char *what)
@@ -124,7 +125,7 @@ void setting_store(void *target, struct setting_member member, uint64_t value)
 bool setting_is_in_range(const struct setting *setting, uint64_t value)
 {
     return (value >= setting->min && value <= setting->max) ||
-           (value == 0 && setting->type->off != NULL);
+           (value == 0 && setting->type->off != nullptr);
 }
 
 /* Name the valid values, as in "a size from 128M to 1T". Returns whether the
@@ -188,7 +189,7 @@ char **setting_reset_text(const struct setting_input *input)
     char **field = setting_text(input);
 
     free(*field);
-    *field = NULL;
+    *field = nullptr;
     return field;
 }
 
@@ -197,7 +198,7 @@ int setting_set_text(const struct setting_input *input)
     char **field = setting_reset_text(input);
 
     *field = strdup(input->text);
-    return *field != NULL ? 0 : -ENOMEM;
+    return *field != nullptr ? 0 : -ENOMEM;
 }
 
 int setting_set_path(const struct setting_input *input, const char *what)
@@ -236,7 +237,7 @@ int setting_set_metrics(const struct setting_input *input)
     /* "1" means "yes" rather than that port. */
     rc = config_is_word(input->text, "1")
              ? -EINVAL
-             : config_parse_listen(input->text, 0, address, NULL);
+             : config_parse_listen(input->text, 0, address, nullptr);
     if (rc == -EINVAL) {
         errmsg_set(input->msg,
                    "invalid address '%s': expected host:port, such as "
@@ -254,7 +255,7 @@ struct config_text setting_option_name(const struct setting *setting)
 
     assert(strlen(setting->name) < sizeof name.text);
     (void)snprintf(name.text, sizeof name.text, "%s", setting->name);
-    for (char *c = strchr(name.text, '_'); c != NULL; c = strchr(c, '_')) {
+    for (char *c = strchr(name.text, '_'); c != nullptr; c = strchr(c, '_')) {
         *c = '-';
     }
     return name;
@@ -270,12 +271,12 @@ static void print_wrapped(const char *text, int used, FILE *file)
     for (; *text != '\0'; used = 0) {
         size_t length = strlen(text);
         const char *blank =
-            length > HELP_WIDTH ? memrchr(text, ' ', HELP_WIDTH + 1) : NULL;
+            length > HELP_WIDTH ? memrchr(text, ' ', HELP_WIDTH + 1) : nullptr;
 
-        length = blank != NULL ? (size_t)(blank - text) : length;
+        length = blank != nullptr ? (size_t)(blank - text) : length;
         (void)fprintf(file, "%*s%.*s\n", HELP_INDENT - used, "", (int)length,
                       text);
-        text += length + (blank != NULL);
+        text += length + (blank != nullptr);
     }
 }
 
@@ -286,11 +287,12 @@ static void print_row(const struct setting *setting,
     const char *syntax = setting_syntax(setting);
     struct errmsg range;
     struct errmsg notes = { "" };
-    bool has_range = setting->type != NULL && describe_range(setting, &range);
+    bool has_range =
+        setting->type != nullptr && describe_range(setting, &range);
     char text[2048];
     int used;
 
-    if (syntax == NULL) {
+    if (syntax == nullptr) {
         used = fprintf(file, "  %s", setting->name);
     } else if (style == SETTING_STYLE_OPTION) {
         used = fprintf(file, "  --%s %s", setting_option_name(setting).text,
@@ -299,7 +301,7 @@ static void print_row(const struct setting *setting,
         used = fprintf(file, "  %s%s%s", setting->name,
                        style == SETTING_STYLE_KEY ? " = " : "=", syntax);
     }
-    if (setting->initial != NULL) {
+    if (setting->initial != nullptr) {
         errmsg_set(&notes, " (%s%s%s%s)", has_range ? range.text : "",
                    has_range ? "; " : "",
                    setting->initial != setting_required ? "default: " : "",
@@ -314,7 +316,7 @@ static void print_row(const struct setting *setting,
 void setting_print_help(const struct setting_table *table, FILE *file)
 {
     for (size_t i = 0; i < table->n_rows; i++) {
-        if (setting_at(table, i)->help != NULL) {
+        if (setting_at(table, i)->help != nullptr) {
             print_row(setting_at(table, i), table->style, file);
         }
     }

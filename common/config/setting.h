@@ -103,7 +103,7 @@ extern const char setting_required[];
 
 /* A mount option without a value, which stores `value`. */
 #define SETTING_WORD(key, field, value, text)                                  \
-    { (key), setting_set_word, NULL, (text),                                   \
+    { (key), setting_set_word, nullptr, (text),                                \
       SETTING_INTEGER(SETTING_TARGET, field, value), .min = (value) }
 
 /* A string that `setter` checks and stores. */

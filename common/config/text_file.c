@@ -17,7 +17,7 @@
 
 static void replace_text(struct text_file *file, char *text, size_t size)
 {
-    if (file->text != NULL) {
+    if (file->text != nullptr) {
         explicit_bzero(file->text, file->size);
         free(file->text);
     }
@@ -34,7 +34,7 @@ static int read_bytes(int fd, struct text_file *file)
         size_t size = file->size;
         ssize_t n;
 
-        if (larger == NULL) {
+        if (larger == nullptr) {
             return -ENOMEM;
         }
         if (size > 0) {
@@ -65,7 +65,7 @@ static int decode_utf16(struct text_file *file)
     iconv_t decoder;
     int rc;
 
-    assert(from != NULL);
+    assert(from != nullptr);
     if (strncmp(from, "\xff\xfe", 2) != 0 &&
         strncmp(from, "\xfe\xff", 2) != 0) {
         return 0;
@@ -75,7 +75,7 @@ static int decode_utf16(struct text_file *file)
         return -ELIBACC;
     }
     to = converted = calloc(1, n_to + 1);
-    rc = to == NULL                                        ? -ENOMEM
+    rc = to == nullptr                                     ? -ENOMEM
          : iconv(decoder, &from, &n_from, &to, &n_to) != 0 ? -EILSEQ
                                                            : 0;
     (void)iconv_close(decoder);
@@ -149,7 +149,7 @@ int text_file_from_bytes(const void *bytes,
                          struct text_file *ret_file)
 {
     *ret_file = (struct text_file){ .text = calloc(1, size + 1) };
-    if (ret_file->text == NULL) {
+    if (ret_file->text == nullptr) {
         return -ENOMEM;
     }
     memcpy(ret_file->text, bytes, size);
@@ -163,7 +163,7 @@ char *text_file_next_line(struct text_file *file)
     char *line;
 
     if (file->next_offset >= file->size) {
-        return NULL;
+        return nullptr;
     }
     line = file->text + file->next_offset;
     while (file->next_offset + length < file->size && line[length] != '\n') {
@@ -178,6 +178,6 @@ char *text_file_next_line(struct text_file *file)
 
 void text_file_close(struct text_file *file)
 {
-    replace_text(file, NULL, 0);
+    replace_text(file, nullptr, 0);
     *file = (struct text_file){ 0 };
 }

@@ -11,7 +11,7 @@ static bool transform(EVP_CIPHER_CTX *state, struct aead_message message)
     int n;
 
     assert(message.context_size <= INT_MAX && message.size <= INT_MAX);
-    return EVP_CipherUpdate(state, NULL, &n, message.context,
+    return EVP_CipherUpdate(state, nullptr, &n, message.context,
                             (int)message.context_size) == 1 &&
            (message.size == 0 ||
             EVP_CipherUpdate(state, message.data, &n, message.data,
@@ -26,9 +26,9 @@ int aead_encrypt(const struct cipher_key *key,
     uint8_t none[1];
     int n;
     bool is_done =
-        state != NULL &&
+        state != nullptr &&
         RAND_bytes(ret_seal->nonce, sizeof ret_seal->nonce) == 1 &&
-        EVP_EncryptInit_ex(state, EVP_aes_256_gcm(), NULL, key->bytes,
+        EVP_EncryptInit_ex(state, EVP_aes_256_gcm(), nullptr, key->bytes,
                            ret_seal->nonce) == 1 &&
         transform(state, message) &&
         EVP_EncryptFinal_ex(state, none, &n) == 1 &&
@@ -48,8 +48,8 @@ int aead_decrypt(const struct cipher_key *key,
     int rc = -ENOMEM;
     int n;
 
-    if (state != NULL &&
-        EVP_DecryptInit_ex(state, EVP_aes_256_gcm(), NULL, key->bytes,
+    if (state != nullptr &&
+        EVP_DecryptInit_ex(state, EVP_aes_256_gcm(), nullptr, key->bytes,
                            seal.nonce) == 1 &&
         transform(state, message) &&
         EVP_CIPHER_CTX_ctrl(state, EVP_CTRL_AEAD_SET_TAG, sizeof seal.tag,

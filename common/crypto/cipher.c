@@ -36,7 +36,7 @@ static int derive(const struct cipher_key *key,
     put_number(second, info + 9);
     info[17] = 1; /* the number of the block */
     return HMAC(EVP_sha256(), key->bytes, CIPHER_KEY_SIZE, info, sizeof info,
-                ret_key->bytes, NULL) != NULL
+                ret_key->bytes, nullptr) != nullptr
                ? 0
                : -ENOMEM;
 }
@@ -83,7 +83,7 @@ static bool seek(EVP_CIPHER_CTX *stream,
     int n;
 
     put_number(offset / AES_BLOCK, counter + 8);
-    return EVP_EncryptInit_ex(stream, EVP_aes_256_ctr(), NULL, key->bytes,
+    return EVP_EncryptInit_ex(stream, EVP_aes_256_ctr(), nullptr, key->bytes,
                               counter) == 1 &&
            EVP_EncryptUpdate(stream, passed, &n, passed,
                              (int)(offset % AES_BLOCK)) == 1;
@@ -100,7 +100,7 @@ int cipher_apply(const struct cipher_key *key,
     int n;
 
     assert(length <= INT_MAX - AES_BLOCK);
-    is_done = stream != NULL && seek(stream, key, offset) &&
+    is_done = stream != nullptr && seek(stream, key, offset) &&
               EVP_EncryptUpdate(stream, to, &n, from, (int)length) == 1;
     EVP_CIPHER_CTX_free(stream);
     return is_done ? 0 : -ENOMEM;

@@ -28,23 +28,23 @@ static pthread_once_t algorithms_once = PTHREAD_ONCE_INIT;
 
 static void fetch_algorithms(void)
 {
-    algorithms[DIGEST_MD5] = EVP_MD_fetch(NULL, "MD5", NULL);
-    algorithms[DIGEST_SHA1] = EVP_MD_fetch(NULL, "SHA1", NULL);
-    algorithms[DIGEST_SHA256] = EVP_MD_fetch(NULL, "SHA256", NULL);
-    algorithms[DIGEST_SHA512] = EVP_MD_fetch(NULL, "SHA512", NULL);
+    algorithms[DIGEST_MD5] = EVP_MD_fetch(nullptr, "MD5", nullptr);
+    algorithms[DIGEST_SHA1] = EVP_MD_fetch(nullptr, "SHA1", nullptr);
+    algorithms[DIGEST_SHA256] = EVP_MD_fetch(nullptr, "SHA256", nullptr);
+    algorithms[DIGEST_SHA512] = EVP_MD_fetch(nullptr, "SHA512", nullptr);
 }
 
 int digest_new(enum digest_kind kind, struct digest **ret_digest)
 {
     struct digest *digest = calloc(1, sizeof *digest);
 
-    if (digest == NULL) {
+    if (digest == nullptr) {
         return -ENOMEM;
     }
     (void)pthread_once(&algorithms_once, fetch_algorithms);
     digest->context = EVP_MD_CTX_new();
-    if (digest->context == NULL || algorithms[kind] == NULL ||
-        EVP_DigestInit_ex2(digest->context, algorithms[kind], NULL) != 1) {
+    if (digest->context == nullptr || algorithms[kind] == nullptr ||
+        EVP_DigestInit_ex2(digest->context, algorithms[kind], nullptr) != 1) {
         digest_free(digest);
         return -ENOMEM;
     }
@@ -54,7 +54,7 @@ int digest_new(enum digest_kind kind, struct digest **ret_digest)
 
 void digest_free(struct digest *digest)
 {
-    if (digest == NULL) {
+    if (digest == nullptr) {
         return;
     }
     EVP_MD_CTX_free(digest->context);
@@ -71,11 +71,12 @@ void digest_update(struct digest *digest, const void *data, size_t size)
 int digest_finish(struct digest *digest, uint8_t *ret_value)
 {
     if (digest->has_failed ||
-        EVP_DigestFinal_ex(digest->context, ret_value, NULL) != 1) {
+        EVP_DigestFinal_ex(digest->context, ret_value, nullptr) != 1) {
         digest->has_failed = true;
         return -ENOMEM;
     }
-    digest->has_failed = EVP_DigestInit_ex2(digest->context, NULL, NULL) != 1;
+    digest->has_failed =
+        EVP_DigestInit_ex2(digest->context, nullptr, nullptr) != 1;
     return 0;
 }
 
@@ -85,8 +86,9 @@ int digest_compute(enum digest_kind kind,
                    uint8_t *ret_value)
 {
     (void)pthread_once(&algorithms_once, fetch_algorithms);
-    if (algorithms[kind] == NULL ||
-        EVP_Digest(data, size, ret_value, NULL, algorithms[kind], NULL) != 1) {
+    if (algorithms[kind] == nullptr ||
+        EVP_Digest(data, size, ret_value, nullptr, algorithms[kind], nullptr) !=
+            1) {
         return -ENOMEM;
     }
     return 0;

@@ -16,28 +16,28 @@ static int hex_digit(char c)
 {
     static const char digits[] = "0123456789abcdef";
     const char *at =
-        c != '\0' ? strchr(digits, tolower((unsigned char)c)) : NULL;
+        c != '\0' ? strchr(digits, tolower((unsigned char)c)) : nullptr;
 
-    return at != NULL ? (int)(at - digits) : -1;
+    return at != nullptr ? (int)(at - digits) : -1;
 }
 
 /* "NUMBER HEX". Errors: -EINVAL */
 static int parse_line(char *line, struct key_file *file)
 {
-    char *end = NULL;
+    char *end = nullptr;
     char *number = strtok_r(line, " \t\r\n", &end);
-    const char *digits = strtok_r(NULL, " \t\r\n", &end);
+    const char *digits = strtok_r(nullptr, " \t\r\n", &end);
     struct cipher_key *key;
     unsigned long i;
 
-    if (number == NULL || number[0] == '#') {
+    if (number == nullptr || number[0] == '#') {
         return 0;
     }
-    i = strtoul(number, NULL, 10);
+    i = strtoul(number, nullptr, 10);
     if (number[strspn(number, "0123456789")] != '\0' || i < 1 ||
-        i > KEY_NUMBER_MAX || digits == NULL ||
+        i > KEY_NUMBER_MAX || digits == nullptr ||
         strlen(digits) != (size_t)2 * CIPHER_KEY_SIZE ||
-        strtok_r(NULL, " \t\r\n", &end) != NULL || file->is_present[i]) {
+        strtok_r(nullptr, " \t\r\n", &end) != nullptr || file->is_present[i]) {
         return -EINVAL;
     }
     key = &file->keys[i];
@@ -63,7 +63,7 @@ static int parse(struct text_file *text,
     char *line;
     int rc = 0;
 
-    while (rc == 0 && (line = text_file_next_line(text)) != NULL) {
+    while (rc == 0 && (line = text_file_next_line(text)) != nullptr) {
         rc = parse_line(line, file);
     }
     if (rc != 0) {
@@ -131,7 +131,7 @@ static int parse_text(const char *text,
                       struct errmsg *msg)
 {
     struct text_file copy = { .text = strdup(text), .size = strlen(text) };
-    int rc = copy.text != NULL ? parse(&copy, path, ret_file, msg) : -ENOMEM;
+    int rc = copy.text != nullptr ? parse(&copy, path, ret_file, msg) : -ENOMEM;
 
     text_file_close(&copy);
     return rc;

@@ -27,21 +27,21 @@ int key_ring_new(const struct key_source *source, struct key_ring **ret_ring)
 {
     struct key_ring *ring = calloc(1, sizeof *ring);
 
-    if (ring == NULL) {
+    if (ring == nullptr) {
         return -ENOMEM;
     }
     ring->source = *source;
-    (void)pthread_mutex_init(&ring->lock, NULL);
+    (void)pthread_mutex_init(&ring->lock, nullptr);
     *ret_ring = ring;
     return 0;
 }
 
 void key_ring_free(struct key_ring *ring)
 {
-    if (ring == NULL) {
+    if (ring == nullptr) {
         return;
     }
-    while (ring->entries != NULL) {
+    while (ring->entries != nullptr) {
         struct entry *entry = ring->entries;
 
         ring->entries = entry->next;
@@ -62,7 +62,7 @@ void key_ring_set_newest(struct key_ring *ring, uint32_t number)
 static void drop_realm(struct key_ring *ring, uint32_t realm)
 {
     LOCK_GUARD(&ring->lock);
-    for (struct entry **link = &ring->entries; *link != NULL;) {
+    for (struct entry **link = &ring->entries; *link != nullptr;) {
         struct entry *entry = *link;
 
         if (entry->realm == realm) {
@@ -90,7 +90,7 @@ static uint32_t get_newest(struct key_ring *ring)
 {
     uint32_t newest = __atomic_load_n(&ring->newest, __ATOMIC_RELAXED);
 
-    if (newest == 0 && ring->source.find_newest != NULL) {
+    if (newest == 0 && ring->source.find_newest != nullptr) {
         ring->source.find_newest(ring->source.context);
         newest = __atomic_load_n(&ring->newest, __ATOMIC_RELAXED);
     }
@@ -101,7 +101,7 @@ int key_ring_assign(struct key_ring *ring,
                     struct object_id *id,
                     uint32_t *ret_version)
 {
-    uint32_t newest = ring != NULL ? get_newest(ring) : 0;
+    uint32_t newest = ring != nullptr ? get_newest(ring) : 0;
 
     if (newest == 0) {
         return -ENOKEY;
@@ -122,15 +122,15 @@ static bool look_up(struct key_ring *ring,
 
     (void)pthread_mutex_lock(&ring->lock);
     entry = ring->entries;
-    while (entry != NULL &&
+    while (entry != nullptr &&
            (entry->realm != realm || entry->version != version)) {
         entry = entry->next;
     }
-    if (entry != NULL) {
+    if (entry != nullptr) {
         *ret_key = entry->key;
     }
     (void)pthread_mutex_unlock(&ring->lock);
-    return entry != NULL;
+    return entry != nullptr;
 }
 
 /* Two threads may add the same key, which is harmless. */
@@ -141,7 +141,7 @@ static int add(struct key_ring *ring,
 {
     struct entry *entry = malloc(sizeof *entry);
 
-    if (entry == NULL) {
+    if (entry == nullptr) {
         return -ENOMEM;
     }
     *entry = (struct entry){ .realm = realm, .version = version, .key = *key };
@@ -158,7 +158,7 @@ static int get_realm_key(struct key_ring *ring,
 {
     int rc;
 
-    if (ring == NULL) {
+    if (ring == nullptr) {
         return -ENOKEY;
     }
     if (look_up(ring, realm, version, ret_key)) {

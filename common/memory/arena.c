@@ -39,9 +39,9 @@ struct arena_cleanup {
 static char *add_chunk(struct arena *arena, size_t size)
 {
     struct arena_chunk *chunk =
-        ckd_add(&size, size, sizeof *chunk) ? NULL : malloc(size);
+        ckd_add(&size, size, sizeof *chunk) ? nullptr : malloc(size);
 
-    if (chunk == NULL) {
+    if (chunk == nullptr) {
         out_of_memory();
     }
     chunk->next = arena->chunks;
@@ -164,7 +164,7 @@ void arena_close(struct arena *arena)
 {
     struct arena_chunk *chunk;
 
-    while (arena->cleanups != NULL) {
+    while (arena->cleanups != nullptr) {
         const struct arena_cleanup *cleanup = arena->cleanups;
 
         arena->cleanups = cleanup->next;
@@ -173,7 +173,7 @@ void arena_close(struct arena *arena)
     /* The arena itself may be in one of its chunks. */
     chunk = arena->chunks;
     *arena = (struct arena){ 0 };
-    while (chunk != NULL) {
+    while (chunk != nullptr) {
         struct arena_chunk *next = chunk->next;
 
         free(chunk);

@@ -14,11 +14,11 @@ static uint64_t read_limit(const char *folder, const char *name)
     uint64_t limit = 0;
     FILE *file = snprintf(path, sizeof path, "%s/%s", folder, name) < PATH_MAX
                      ? fopen(path, "re")
-                     : NULL;
+                     : nullptr;
 
-    if (file != NULL) {
-        limit = fgets(text, sizeof text, file) != NULL
-                    ? strtoull(text, NULL, 10)
+    if (file != nullptr) {
+        limit = fgets(text, sizeof text, file) != nullptr
+                    ? strtoull(text, nullptr, 10)
                     : 0;
         (void)fclose(file);
     }
@@ -40,7 +40,8 @@ static uint64_t find_lowest(const char *root,
         PATH_MAX) {
         return limit;
     }
-    while ((end = strrchr(folder + strlen(root) + strlen(top), '/')) != NULL) {
+    while ((end = strrchr(folder + strlen(root) + strlen(top), '/')) !=
+           nullptr) {
         uint64_t own;
 
         *end = '\0';
@@ -60,7 +61,7 @@ static uint64_t limit_of_line(const char *root, char *line)
     line[strcspn(line, "\n")] = '\0';
     (void)strsep(&line, ":");
     controllers = strsep(&line, ":");
-    if (line == NULL) {
+    if (line == nullptr) {
         return UINT64_MAX;
     }
     if (controllers[0] != '\0') {
@@ -82,10 +83,10 @@ uint64_t group_memory_limit(const char *root)
 
     (void)snprintf(line, sizeof line, "%s/proc/self/cgroup", root);
     file = fopen(line, "re");
-    if (file == NULL) {
+    if (file == nullptr) {
         return limit;
     }
-    while (fgets(line, sizeof line, file) != NULL) {
+    while (fgets(line, sizeof line, file) != nullptr) {
         uint64_t own = limit_of_line(root, line);
 
         limit = MIN(limit, own);

@@ -21,8 +21,8 @@ uint8_t *slices_init(struct slices *slices, size_t size)
 {
     struct flat *flat = malloc(sizeof *flat + size);
 
-    if (flat == NULL) {
-        return NULL;
+    if (flat == nullptr) {
+        return nullptr;
     }
     flat->iov = (struct iovec){ flat->data, size };
     *slices = (struct slices){ &flat->iov, 1, free, flat };
@@ -32,10 +32,10 @@ uint8_t *slices_init(struct slices *slices, size_t size)
 
 void slices_close(struct slices *slices)
 {
-    if (slices->release != NULL) {
+    if (slices->release != nullptr) {
         slices->release(slices->owner);
     }
-    *slices = (struct slices){ .iov = NULL };
+    *slices = (struct slices){ .iov = nullptr };
 }
 
 /* The part of a range that is in slice `index`. `*offset` is relative to that

@@ -112,5 +112,5 @@ struct block_io {
  * while it waits for a straggler. */
 static inline bool block_io_is_slow(struct block_io *io, uint32_t node)
 {
-    return io->is_slow != NULL && io->is_slow(io, node);
+    return io->is_slow != nullptr && io->is_slow(io, node);
 }

@@ -105,7 +105,7 @@ static int read_stored(const struct stripe *stripe,
 
     return object_read_uncompressed(stripe->objio, &view,
                                     stripe->offset + range.start, range.length,
-                                    target, NULL);
+                                    target, nullptr);
 }
 
 static int read_frames(const struct stripe *stripe,
@@ -114,7 +114,7 @@ static int read_frames(const struct stripe *stripe,
 {
     struct block_range range = compression_locate(&stripe->table, wanted);
     uint8_t *frames = malloc(range.length);
-    int rc = frames != NULL ? read_stored(stripe, range, frames) : -ENOMEM;
+    int rc = frames != nullptr ? read_stored(stripe, range, frames) : -ENOMEM;
 
     if (rc == 0) {
         rc = compression_decode(&stripe->objio->decompressors, &stripe->table,

@@ -151,7 +151,8 @@ int compression_encode(const uint8_t *data,
         return 0;
     }
     encoder.context = ZSTD_createCCtx();
-    rc = encoder.context != NULL ? add_frames(&encoder, data, length) : -ENOMEM;
+    rc = encoder.context != nullptr ? add_frames(&encoder, data, length)
+                                    : -ENOMEM;
     (void)ZSTD_freeCCtx(encoder.context);
     if (rc != 0) {
         return rc == -EFBIG ? 0 : rc;
@@ -189,24 +190,25 @@ void decompressor_pool_close(struct decompressor_pool *pool)
 {
     for (size_t i = 0; i < N_IDLE(pool); i++) {
         (void)ZSTD_freeDCtx(pool->idle[i]);
-        pool->idle[i] = NULL;
+        pool->idle[i] = nullptr;
     }
 }
 
 /* Returns NULL when out of memory. */
 static ZSTD_DCtx *take_context(struct decompressor_pool *pool)
 {
-    ZSTD_DCtx *context = NULL;
+    ZSTD_DCtx *context = nullptr;
 
-    for (size_t i = 0; i < N_IDLE(pool) && context == NULL; i++) {
-        context = __atomic_exchange_n(&pool->idle[i], NULL, __ATOMIC_ACQ_REL);
+    for (size_t i = 0; i < N_IDLE(pool) && context == nullptr; i++) {
+        context =
+            __atomic_exchange_n(&pool->idle[i], nullptr, __ATOMIC_ACQ_REL);
     }
-    return context != NULL ? context : ZSTD_createDCtx();
+    return context != nullptr ? context : ZSTD_createDCtx();
 }
 
 static void release_context(struct decompressor_pool *pool, ZSTD_DCtx *context)
 {
-    for (size_t i = 0; i < N_IDLE(pool) && context != NULL; i++) {
+    for (size_t i = 0; i < N_IDLE(pool) && context != nullptr; i++) {
         context =
             __atomic_exchange_n(&pool->idle[i], context, __ATOMIC_ACQ_REL);
     }
@@ -255,7 +257,7 @@ static int decode_frame(ZSTD_DCtx *context,
         return decompress(context, frame, target);
     }
     whole = malloc(COMPRESSION_FRAME_SIZE);
-    rc = whole != NULL ? decompress(context, frame, whole) : -ENOMEM;
+    rc = whole != nullptr ? decompress(context, frame, whole) : -ENOMEM;
     if (rc == 0) {
         memcpy(target, whole + part.start, part.length);
     }
@@ -271,7 +273,7 @@ int compression_decode(struct decompressor_pool *pool,
 {
     uint32_t end = compression_count_frames(wanted.start + wanted.length);
     ZSTD_DCtx *context = take_context(pool);
-    int rc = context != NULL ? 0 : -ENOMEM;
+    int rc = context != nullptr ? 0 : -ENOMEM;
 
     for (uint32_t i = wanted.start / COMPRESSION_FRAME_SIZE; i < end && rc == 0;
          i++) {

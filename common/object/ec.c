@@ -59,14 +59,14 @@ static bool init_field(void)
 
 int ec_new(unsigned k, unsigned m, struct ec **ret_ec)
 {
-    struct ec *ec = NULL;
-    int *matrix = NULL;
+    struct ec *ec = nullptr;
+    int *matrix = nullptr;
 
     if (k == 0 || k > EC_K_MAX || m > EC_M_MAX) {
         return -EINVAL;
     }
     ec = calloc(1, sizeof *ec);
-    if (ec == NULL) {
+    if (ec == nullptr) {
         return -ENOMEM;
     }
     ec->k = k;
@@ -76,7 +76,7 @@ int ec_new(unsigned k, unsigned m, struct ec **ret_ec)
     }
     if (m > 0) {
         matrix = reed_sol_vandermonde_coding_matrix((int)k, (int)m, WORD_BITS);
-        if (matrix == NULL) {
+        if (matrix == nullptr) {
             goto fail;
         }
     }
@@ -131,7 +131,7 @@ static void combine(const struct ec *ec,
 
 static void assert_block(const uint8_t *block)
 {
-    assert(block != NULL && (uintptr_t)block % 16 == 0);
+    assert(block != nullptr && (uintptr_t)block % 16 == 0);
 }
 
 void ec_encode(const struct ec *ec,

@@ -16,13 +16,13 @@ struct frame_cache_entry {
 
 void frame_cache_init(struct frame_cache *cache)
 {
-    (void)pthread_mutex_init(&cache->lock, NULL);
-    cache->slots = NULL;
+    (void)pthread_mutex_init(&cache->lock, nullptr);
+    cache->slots = nullptr;
 }
 
 void frame_cache_close(struct frame_cache *cache)
 {
-    for (size_t i = 0; cache->slots != NULL && i < FRAME_CACHE_SLOTS; i++) {
+    for (size_t i = 0; cache->slots != nullptr && i < FRAME_CACHE_SLOTS; i++) {
         free(cache->slots[i]);
     }
     free(cache->slots);
@@ -50,8 +50,9 @@ bool frame_cache_get(struct frame_cache *cache,
     bool is_found;
 
     LOCK_GUARD(&cache->lock);
-    entry = cache->slots != NULL ? cache->slots[slot_of(id, stripe)] : NULL;
-    is_found = entry != NULL && object_id_compare(&entry->id, id) == 0 &&
+    entry =
+        cache->slots != nullptr ? cache->slots[slot_of(id, stripe)] : nullptr;
+    is_found = entry != nullptr && object_id_compare(&entry->id, id) == 0 &&
                entry->stripe == stripe && entry->length == table->length;
     if (is_found) {
         table->block_size = entry->block_size;
@@ -68,7 +69,7 @@ void frame_cache_put(struct frame_cache *cache,
     struct frame_cache_entry *entry = malloc(sizeof *entry + ends_size(table));
     struct frame_cache_entry *unused = entry;
 
-    if (entry == NULL) {
+    if (entry == nullptr) {
         return;
     }
     entry->id = *id;
@@ -77,11 +78,11 @@ void frame_cache_put(struct frame_cache *cache,
     entry->block_size = table->block_size;
     memcpy(entry->ends, table->ends, ends_size(table));
     (void)pthread_mutex_lock(&cache->lock);
-    if (cache->slots == NULL) {
+    if (cache->slots == nullptr) {
         cache->slots =
             calloc(FRAME_CACHE_SLOTS, sizeof(struct frame_cache_entry *));
     }
-    if (cache->slots != NULL) {
+    if (cache->slots != nullptr) {
         unused = cache->slots[slot_of(id, stripe)];
         cache->slots[slot_of(id, stripe)] = entry;
     }

@@ -45,19 +45,19 @@ int get_merger_new(struct block_io *io,
 {
     struct get_merger *merger = calloc(1, sizeof *merger);
 
-    if (merger == NULL) {
+    if (merger == nullptr) {
         return -ENOMEM;
     }
     merger->io = io;
     merger->hold_ms = hold_ms;
-    (void)pthread_mutex_init(&merger->lock, NULL);
+    (void)pthread_mutex_init(&merger->lock, nullptr);
     *ret_merger = merger;
     return 0;
 }
 
 void get_merger_free(struct get_merger *merger)
 {
-    if (merger == NULL) {
+    if (merger == nullptr) {
         return;
     }
     HASH_TABLE_FOR_EACH (link, &merger->lanes) {
@@ -77,7 +77,7 @@ static struct lane *get_lane_locked(struct get_merger *merger, uint32_t node)
     struct lane *lane = HASH_ENTRY(
         hash_table_find(&merger->lanes, hash_u64(node)), struct lane, link);
 
-    if (lane == NULL && (lane = calloc(1, sizeof *lane)) != NULL) {
+    if (lane == nullptr && (lane = calloc(1, sizeof *lane)) != nullptr) {
         clock_cond_init(&lane->changed);
         hash_table_insert(&merger->lanes, &lane->link, hash_u64(node));
     }
@@ -104,13 +104,13 @@ static void follow_and_unlock(struct get_merger *merger,
     op->context = &is_done;
     batch->more[batch->n_more++] = op;
     if (batch->n_more == BLOCK_MORE_MAX) {
-        lane->open = NULL;
+        lane->open = nullptr;
     }
-    unlock(merger, lane, lane->open == NULL);
+    unlock(merger, lane, lane->open == nullptr);
     while (sem_wait(&is_done) != 0) {
     }
     (void)sem_destroy(&is_done);
-    op->context = NULL;
+    op->context = nullptr;
 }
 
 /* Keep the batch open while the node is busy with an earlier RPC, or else while
@@ -122,7 +122,7 @@ static void gather_locked(struct get_merger *merger,
 {
     int64_t until_ms = lane->sent_ms + merger->hold_ms;
 
-    assert(lane->open == NULL);
+    assert(lane->open == nullptr);
     lane->open = batch;
     if (lane->n_running > 0 && clock_mono_ms() < until_ms) {
         while (lane->open == batch && lane->n_running > 0 &&
@@ -134,7 +134,7 @@ static void gather_locked(struct get_merger *merger,
         (void)pthread_mutex_lock(&merger->lock);
     }
     if (lane->open == batch) {
-        lane->open = NULL;
+        lane->open = nullptr;
     }
 }
 
@@ -155,7 +155,7 @@ static void transfer(struct block_io *io,
     while (!is_done) {
         (void)io->wait(io, queue, INT64_MAX);
     }
-    op->context = NULL;
+    op->context = nullptr;
 }
 
 /* Send the op with those that join it, and unlock. */
@@ -173,7 +173,7 @@ static void lead_and_unlock(struct get_merger *merger,
     op->more = batch.more;
     op->n_more = batch.n_more;
     transfer(merger->io, queue, op);
-    op->more = NULL;
+    op->more = nullptr;
     op->n_more = 0;
     (void)pthread_mutex_lock(&merger->lock);
     lane->n_running--;
@@ -189,17 +189,17 @@ int get_merger_run(struct get_merger *merger, struct block_op *op)
     struct lane *lane;
 
     assert(op->type == BLOCK_GET && op->length <= BLOCK_MORE_LENGTH_MAX);
-    if (queue == NULL) {
+    if (queue == nullptr) {
         return -ENOMEM;
     }
     (void)pthread_mutex_lock(&merger->lock);
     lane = get_lane_locked(merger, op->node);
-    if (lane == NULL) {
+    if (lane == nullptr) {
         (void)pthread_mutex_unlock(&merger->lock);
         return -ENOMEM;
     }
     merger->n_gets++;
-    if (lane->open != NULL) {
+    if (lane->open != nullptr) {
         follow_and_unlock(merger, lane, op);
     } else {
         lead_and_unlock(merger, lane, queue, op);
@@ -216,7 +216,7 @@ unsigned get_merger_n_held(struct get_merger *merger)
     HASH_TABLE_FOR_EACH (link, &merger->lanes) {
         const struct lane *lane = HASH_ENTRY(link, struct lane, link);
 
-        n += lane->open != NULL ? 1 + lane->open->n_more : 0;
+        n += lane->open != nullptr ? 1 + lane->open->n_more : 0;
     }
     (void)pthread_mutex_unlock(&merger->lock);
     return (unsigned)n;

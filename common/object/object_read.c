@@ -156,7 +156,7 @@ static struct placement *next_placement(struct objio *objio,
     const struct objio_config *config = &objio->config;
     struct placement *newest = objio_take_place(objio).placement;
 
-    if (newest == tried && config->find_newest != NULL &&
+    if (newest == tried && config->find_newest != nullptr &&
         !object->may_be_deleted) {
         placement_unref(newest);
         config->find_newest(config->context);
@@ -168,7 +168,7 @@ static struct placement *next_placement(struct objio *objio,
 static bool should_merge(const struct objio_config *config, size_t length)
 {
     return length > 0 && length <= BLOCK_MORE_LENGTH_MAX &&
-           config->is_cpu_bound != NULL && config->is_cpu_bound();
+           config->is_cpu_bound != nullptr && config->is_cpu_bound();
 }
 
 /* The blocks may have moved, so a read that fails with -EIO is retried with a
@@ -182,7 +182,7 @@ static int read_stored(struct objio *objio,
 {
     const struct objio_config *config = &objio->config;
     struct placement *placement;
-    struct placement *tried = NULL;
+    struct placement *tried = nullptr;
     const struct small_read small = { object, offset, length, target.data,
                                       false };
     struct object_read read; /* big: only what is used is set */
@@ -190,7 +190,7 @@ static int read_stored(struct objio *objio,
     int rc;
 
     read.context.deadline_ms = begin_ms + config->timeout_ms;
-    if (ret_block_size == NULL && should_merge(config, length) &&
+    if (ret_block_size == nullptr && should_merge(config, length) &&
         small_read_merged(objio, &small,
                           earlier(stripe_read_slow_ms(objio, length, begin_ms),
                                   read.context.deadline_ms))) {
@@ -207,7 +207,7 @@ static int read_stored(struct objio *objio,
     read.context.object = object;
     read.context.slices = target.slices;
     read.context.queue = config->io->queue(config->io);
-    if (read.context.queue == NULL) {
+    if (read.context.queue == nullptr) {
         return -ENOMEM;
     }
     placement = objio_take_place(objio).placement;
@@ -215,14 +215,14 @@ static int read_stored(struct objio *objio,
         placement_unref(tried);
         tried = placement;
         rc = read_by(&read, placement, offset, length, target.data);
-        if (rc != 0 && target.slices != NULL) {
+        if (rc != 0 && target.slices != nullptr) {
             slices_close(target.slices);
         }
-        placement = rc == -EIO ? next_placement(objio, object, tried) : NULL;
-    } while (placement != NULL && placement != tried);
+        placement = rc == -EIO ? next_placement(objio, object, tried) : nullptr;
+    } while (placement != nullptr && placement != tried);
     placement_unref(placement);
     placement_unref(tried);
-    if (ret_block_size != NULL) {
+    if (ret_block_size != nullptr) {
         *ret_block_size = read.context.block_size_seen;
     }
     return rc;
@@ -271,7 +271,7 @@ int objio_read(struct objio *objio,
         return compressed_read(objio, object, offset, length, target);
     }
     return object_read_uncompressed(objio, object, offset, length, target,
-                                    NULL);
+                                    nullptr);
 }
 
 /* Whether the range is one block of a full stripe, stored as it is read. */
@@ -296,11 +296,11 @@ int objio_read_slices(struct objio *objio,
     struct read_target target = { slices_init(ret_slices, length), &lent };
     int rc;
 
-    if (target.data == NULL) {
+    if (target.data == nullptr) {
         return -ENOMEM;
     }
     rc = length >= LENT_SIZE_MIN && is_plain_block(object, offset, length)
-             ? read_stored(objio, object, offset, length, target, NULL)
+             ? read_stored(objio, object, offset, length, target, nullptr)
              : objio_read(objio, object, offset, length, target.data);
     if (rc != 0 || lent.n_iov > 0) {
         slices_close(ret_slices);

@@ -273,7 +273,7 @@ static void check_done(struct block_op *op)
     } else {
         placed->state = PLACED_LOST;
     }
-    check->placed = NULL;
+    check->placed = nullptr;
 }
 
 static void start_check(struct sync *sync, struct check *check, size_t i)
@@ -306,7 +306,7 @@ static struct check *idle_check(struct sync *sync, struct check *checks)
 
     for (;;) {
         for (uint32_t i = 0; i < CHECKS_IN_FLIGHT; i++) {
-            if (checks[i].placed == NULL) {
+            if (checks[i].placed == nullptr) {
                 return &checks[i];
             }
         }
@@ -319,7 +319,7 @@ static void wait_for_checks(struct sync *sync, const struct check *checks)
     struct block_io *io = sync->writer->objio->config.io;
 
     for (uint32_t i = 0; i < CHECKS_IN_FLIGHT; i++) {
-        while (checks[i].placed != NULL) {
+        while (checks[i].placed != nullptr) {
             (void)io->wait(io, sync->queue, clock_mono_ms() + RETRY_MS_MAX);
         }
     }
@@ -338,7 +338,7 @@ static int check_restarted(struct sync *sync)
     }
     sync->restarted = 0;
     checks = calloc(CHECKS_IN_FLIGHT, sizeof *checks);
-    if (checks == NULL) {
+    if (checks == nullptr) {
         return -ENOMEM;
     }
     for (size_t i = 0; i < n_placed(writer); i++) {
@@ -398,7 +398,7 @@ static void give_up_retired_nodes(struct object_writer *writer)
 static bool is_last_resort(struct block_io *io, uint32_t id)
 {
     return block_io_is_slow(io, id) ||
-           (io->is_hampered != NULL && io->is_hampered(io, id));
+           (io->is_hampered != nullptr && io->is_hampered(io, id));
 }
 
 /* Whether storing the stripes again would make up for failed or slow nodes. */
@@ -440,9 +440,9 @@ static int store_again(struct object_writer *writer)
         size_t length = (size_t)MIN(capacity, info.size - i * capacity);
         struct buf *buf = buf_new(objio_stripe_buf_size(policy));
 
-        rc = buf != NULL ? objio_read(writer->objio, &info, i * capacity,
-                                      length, buf->data)
-                         : -ENOMEM;
+        rc = buf != nullptr ? objio_read(writer->objio, &info, i * capacity,
+                                         length, buf->data)
+                            : -ENOMEM;
         if (rc == 0) {
             rc = object_writer_put(writer, i, buf, length);
         }
@@ -595,7 +595,7 @@ static int sync_writer(struct object_writer *writer, bool is_patient)
     sync.restarted = 0;
     sync.faults = (struct node_faults){ 0 };
     sync.rc = -ETIMEDOUT;
-    if (sync.queue == NULL) {
+    if (sync.queue == nullptr) {
         return -ENOMEM;
     }
     (void)pthread_mutex_lock(&writer->lock); /* no put runs; for visibility */
@@ -655,7 +655,7 @@ static int copy_record(struct object_writer *writer,
     part->is_waived = writer->is_waived;
     part->placed = calloc(n_placed(writer) + 1, sizeof *part->placed);
     part->is_put = calloc(writer->n_stripes + 1, sizeof *part->is_put);
-    if (part->placed == NULL || part->is_put == NULL) {
+    if (part->placed == nullptr || part->is_put == nullptr) {
         return -ENOMEM;
     }
     part->n_stripes = writer->n_stripes;
@@ -694,7 +694,7 @@ int object_writer_sync_before(struct object_writer *writer, uint64_t mark)
     int rc = copy_record(writer, mark, &part);
 
     if (rc == 0) {
-        (void)pthread_mutex_init(&part.lock, NULL);
+        (void)pthread_mutex_init(&part.lock, nullptr);
         rc = sync_writer(&part, false);
         (void)pthread_mutex_destroy(&part.lock);
         merge_record(writer, &part);

@@ -580,7 +580,7 @@ static int put_stripe(struct object_writer *writer,
     put.resort_ms = INT64_MAX;
     put.checksums =
         malloc((size_t)put.n_units * writer->n_blocks * sizeof *put.checksums);
-    if (put.queue == NULL || put.checksums == NULL) {
+    if (put.queue == nullptr || put.checksums == nullptr) {
         free(put.checksums);
         return -ENOMEM;
     }
@@ -652,8 +652,8 @@ int object_writer_put(struct object_writer *writer,
         return put_stripe(writer, stripe, buf, length);
     }
     scratch = buf_new(buf_size);
-    rc = scratch != NULL ? transform(writer, stripe, scratch, &buf, &length)
-                         : -ENOMEM;
+    rc = scratch != nullptr ? transform(writer, stripe, scratch, &buf, &length)
+                            : -ENOMEM;
     if (rc == 0) {
         rc = put_stripe(writer, stripe, buf, length);
     }

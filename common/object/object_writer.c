@@ -48,7 +48,7 @@ int object_writer_new(struct objio *objio,
         return rc;
     }
     writer = calloc(1, sizeof *writer);
-    if (writer == NULL) {
+    if (writer == nullptr) {
         return -ENOMEM;
     }
     do {
@@ -70,14 +70,14 @@ int object_writer_new(struct objio *objio,
     memcpy(writer->nodes, placement_nodes(writer->place.placement, id),
            writer->n_nodes * sizeof *writer->nodes);
     writer->n_blocks = policy->k + policy->m;
-    (void)pthread_mutex_init(&writer->lock, NULL);
+    (void)pthread_mutex_init(&writer->lock, nullptr);
     *ret_writer = writer;
     return 0;
 }
 
 void object_writer_free(struct object_writer *writer)
 {
-    if (writer == NULL) {
+    if (writer == nullptr) {
         return;
     }
     (void)pthread_mutex_destroy(&writer->lock);

@@ -38,18 +38,18 @@ int objio_new(const struct objio_config *config, struct objio **ret_objio)
 {
     struct objio *objio = calloc(1, sizeof *objio);
 
-    if (objio == NULL ||
+    if (objio == nullptr ||
         get_merger_new(config->io, MERGE_HOLD_MS, &objio->merger) != 0) {
         free(objio);
         return -ENOMEM;
     }
     objio->config = *config;
-    objio->config.placement = NULL;
+    objio->config.placement = nullptr;
     objio->place.placement = placement_ref(config->placement);
     objio->place.layout = config->layout;
-    (void)pthread_mutex_init(&objio->place_lock, NULL);
-    (void)pthread_mutex_init(&objio->lock, NULL);
-    (void)pthread_mutex_init(&objio->outage_lock, NULL);
+    (void)pthread_mutex_init(&objio->place_lock, nullptr);
+    (void)pthread_mutex_init(&objio->lock, nullptr);
+    (void)pthread_mutex_init(&objio->outage_lock, nullptr);
     clock_cond_init(&objio->place_changed);
     recent_syncs_init(&objio->syncs);
     frame_cache_init(&objio->frame_cache);
@@ -59,7 +59,7 @@ int objio_new(const struct objio_config *config, struct objio **ret_objio)
 
 void objio_free(struct objio *objio)
 {
-    if (objio == NULL) {
+    if (objio == nullptr) {
         return;
     }
     for (unsigned k = 0; k <= EC_K_MAX; k++) {
@@ -147,10 +147,10 @@ int objio_codec(struct objio *objio,
     }
     slot = &objio->codecs[k][m];
     codec = __atomic_load_n(slot, __ATOMIC_ACQUIRE);
-    if (codec == NULL) {
+    if (codec == nullptr) {
         (void)pthread_mutex_lock(&objio->lock);
         codec = *slot;
-        if (codec == NULL) {
+        if (codec == nullptr) {
             rc = ec_new(k, m, &codec);
         }
         if (rc == 0) {

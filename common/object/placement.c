@@ -40,7 +40,7 @@ static int placement_alloc(uint32_t n_partitions,
     size_t n = (size_t)n_partitions * width;
 
     placement = calloc(1, sizeof *placement + n * sizeof *placement->table);
-    if (placement == NULL) {
+    if (placement == nullptr) {
         return -ENOMEM;
     }
     placement->refs = 1;
@@ -128,7 +128,7 @@ int placement_new_shaped(const struct placement_node *nodes,
                          struct placement_shape shape,
                          struct placement **ret_placement)
 {
-    struct placement *placement = NULL;
+    struct placement *placement = nullptr;
     int rc = check_nodes(nodes, n_nodes, 1);
 
     if (rc != 0) {
@@ -190,7 +190,7 @@ static int plan_assigned(const struct placement *old,
         return -ENOSPC;
     }
     assigned = calloc(old->n_partitions, n_assigned * sizeof *assigned);
-    if (assigned == NULL) {
+    if (assigned == nullptr) {
         return -ENOMEM;
     }
     copy_columns(old->table, old->width, part, assigned, n_assigned);
@@ -211,7 +211,7 @@ int placement_edit(const struct placement *old,
 {
     struct placement_lists lists = { old->table, old->width,
                                      old->n_partitions };
-    struct placement *placement = NULL;
+    struct placement *placement = nullptr;
     int rc = check_nodes(nodes, n_nodes, 0);
 
     if (rc != 0 || n_assigned == 0 || n_assigned > PLACEMENT_WIDTH_MAX) {
@@ -291,8 +291,8 @@ void placement_set_class(struct placement *placement,
                          struct placement *of_class)
 {
     assert(disk_class != DISK_CLASS_ANY && disk_class < DISK_CLASSES);
-    assert(placement->classes[disk_class] == NULL);
-    assert(of_class->refs == 1 && of_class->nodes == NULL);
+    assert(placement->classes[disk_class] == nullptr);
+    assert(of_class->refs == 1 && of_class->nodes == nullptr);
     placement->classes[disk_class] = of_class;
 }
 
@@ -300,7 +300,7 @@ const struct placement *placement_of_class(const struct placement *placement,
                                            uint32_t disk_class)
 {
     assert(disk_class < DISK_CLASSES);
-    return placement->classes[disk_class] != NULL
+    return placement->classes[disk_class] != nullptr
                ? placement->classes[disk_class]
                : placement;
 }
@@ -311,13 +311,13 @@ int placement_set_zones(struct placement *placement,
 {
     uint32_t id_max = 0;
 
-    assert(placement->nodes == NULL && n_nodes > 0);
+    assert(placement->nodes == nullptr && n_nodes > 0);
     for (size_t i = 0; i < n_nodes; i++) {
         id_max = nodes[i].id > id_max ? nodes[i].id : id_max;
     }
     placement->nodes = calloc((size_t)id_max + 1, sizeof *placement->nodes);
     placement->ids = calloc(n_nodes, sizeof *placement->ids);
-    if (placement->nodes == NULL || placement->ids == NULL) {
+    if (placement->nodes == nullptr || placement->ids == nullptr) {
         return -ENOMEM;
     }
     placement->n_nodes = id_max + 1;
@@ -351,7 +351,7 @@ struct placement *placement_ref(struct placement *placement)
 
 void placement_unref(struct placement *placement)
 {
-    if (placement != NULL &&
+    if (placement != nullptr &&
         __atomic_sub_fetch(&placement->refs, 1, __ATOMIC_ACQ_REL) == 0) {
         for (size_t i = 0; i < DISK_CLASSES; i++) {
             free(placement->classes[i]);

@@ -233,7 +233,7 @@ int placement_domains_share(const struct placement_domains *domains,
 {
     struct shares *shares = calloc(1, sizeof *shares);
 
-    if (shares == NULL) {
+    if (shares == nullptr) {
         return -ENOMEM;
     }
     shares->domains = domains;

@@ -747,7 +747,7 @@ int placement_plan(const struct placement_node *nodes,
     int rc;
 
     assert(n_nodes <= NODES && width > 0 && width <= WIDTH && width <= n_nodes);
-    if (plan == NULL) {
+    if (plan == nullptr) {
         return -ENOMEM;
     }
     plan->n_nodes = (uint32_t)n_nodes;

@@ -103,7 +103,7 @@ static int parse_coding(char *text, uint64_t *ret_k, uint64_t *ret_m)
 {
     const char *k = strsep(&text, "+");
 
-    return text != NULL && strlen(k) < 8 &&
+    return text != nullptr && strlen(k) < 8 &&
                    config_parse_uint(k, 1, EC_K_MAX, ret_k) == 0
                ? config_parse_uint(text, 0, EC_M_MAX, ret_m)
                : -EINVAL;
@@ -196,8 +196,8 @@ static char *split_at(char *text, const char *word)
 {
     char *found = strcasestr(text, word);
 
-    if (found == NULL) {
-        return NULL;
+    if (found == nullptr) {
+        return nullptr;
     }
     *found = '\0';
     return found + strlen(word);
@@ -208,7 +208,7 @@ static char *split_at(char *text, const char *word)
 static int parse_cold(char *text, uint32_t *bits, struct errmsg *msg)
 {
     const char *after = split_at(text, " after ");
-    uint32_t period = after != NULL ? parse_period(after) : 0;
+    uint32_t period = after != nullptr ? parse_period(after) : 0;
     uint32_t k, m, suffixes;
     int rc = parse_tier(text, &k, &m, &suffixes, msg);
 
@@ -225,7 +225,7 @@ static int parse_cold(char *text, uint32_t *bits, struct errmsg *msg)
         errmsg_set(msg,
                    "invalid time '%s' after which data becomes cold: expected "
                    "1s to 3650d, or never",
-                   after != NULL ? after : "");
+                   after != nullptr ? after : "");
         return -EINVAL;
     }
     *bits |= period << PERIOD_SHIFT | (k - 1) << COLD_K_SHIFT |
@@ -243,10 +243,11 @@ int policy_parse_full(const char *text,
 {
     char hot[4 * POLICY_TEXT_SIZE];
     bool fits = snprintf(hot, sizeof hot, "%s", text) < (int)sizeof hot;
-    char *cold = fits ? split_at(hot, " then ") : NULL;
+    char *cold = fits ? split_at(hot, " then ") : nullptr;
     int rc = parse_tier(fits ? hot : text, ret_k, ret_m, ret_suffixes, msg);
 
-    return rc != 0 || cold == NULL ? rc : parse_cold(cold, ret_suffixes, msg);
+    return rc != 0 || cold == nullptr ? rc
+                                      : parse_cold(cold, ret_suffixes, msg);
 }
 
 /* Returns the end of the text, which has fewer than TIER_TEXT_SIZE bytes. */

@@ -9,7 +9,7 @@
 void recent_syncs_init(struct recent_syncs *recent)
 {
     *recent = (struct recent_syncs){ .syncs[0].node = 0 };
-    (void)pthread_mutex_init(&recent->lock, NULL);
+    (void)pthread_mutex_init(&recent->lock, nullptr);
 }
 
 void recent_syncs_close(struct recent_syncs *recent)

@@ -79,7 +79,7 @@ static void fetch(struct restore_stream *stream,
 
     slot->untried &= ~(1u << index);
     slot->bufs[index] = buf_new(slot->size);
-    if (slot->bufs[index] == NULL) {
+    if (slot->bufs[index] == nullptr) {
         return;
     }
     op->type = BLOCK_GET;
@@ -236,18 +236,18 @@ static struct buf *renew_buf(struct slot *slot, size_t size)
 /* Errors: -EIO the blocks differ in length; -ENOMEM */
 static int decode(struct objio *objio, struct slot *slot, uint32_t length)
 {
-    uint8_t *blocks[EC_BLOCKS_MAX] = { NULL };
+    uint8_t *blocks[EC_BLOCKS_MAX] = { nullptr };
     const struct ec *codec;
     int rc = objio_codec(objio, slot->object.k, slot->object.m, &codec);
 
-    if (rc != 0 || renew_buf(slot, length) == NULL) {
+    if (rc != 0 || renew_buf(slot, length) == nullptr) {
         return -ENOMEM;
     }
     for (uint32_t i = 0; i < EC_BLOCKS_MAX; i++) {
         if ((slot->have & 1u << i) && slot->ops[i].result_length != length) {
             return -EIO;
         }
-        blocks[i] = slot->bufs[i] != NULL ? slot->bufs[i]->data : NULL;
+        blocks[i] = slot->bufs[i] != nullptr ? slot->bufs[i]->data : nullptr;
     }
     return ec_decode(codec, blocks, slot->have, 1u << slot->block.index,
                      length);
@@ -271,9 +271,9 @@ int restore_stream_get(struct restore_stream *stream,
         struct buf *buf =
             renew_buf(slot, block_restore_buf_size(&slot->object));
 
-        rc = buf != NULL ? block_restore(stream->objio, &slot->block, buf,
-                                         &offset, &length)
-                         : -ENOMEM;
+        rc = buf != nullptr ? block_restore(stream->objio, &slot->block, buf,
+                                            &offset, &length)
+                            : -ENOMEM;
     }
     if (rc == 0) {
         ret_block->key =
@@ -328,9 +328,9 @@ int restore_stream_new(struct objio *objio, struct restore_stream **ret_stream)
     struct block_io *io = objio->config.io;
     struct block_queue *queue = io->queue(io);
     struct restore_stream *stream =
-        queue != NULL ? calloc(1, sizeof *stream) : NULL;
+        queue != nullptr ? calloc(1, sizeof *stream) : nullptr;
 
-    if (stream == NULL) {
+    if (stream == nullptr) {
         return -ENOMEM;
     }
     stream->objio = objio;
@@ -343,7 +343,7 @@ int restore_stream_new(struct objio *objio, struct restore_stream **ret_stream)
 
 void restore_stream_free(struct restore_stream *stream)
 {
-    while (stream != NULL && stream->n > 0) {
+    while (stream != nullptr && stream->n > 0) {
         restore_stream_remove(stream);
     }
     free(stream);

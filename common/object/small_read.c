@@ -118,8 +118,8 @@ static bool send_next(struct objio *objio,
         size += lane->gets[i].op.length;
     }
     lane->has_reply = false;
-    lane->data = size > 0 ? malloc(size) : NULL;
-    if (lane->data == NULL) {
+    lane->data = size > 0 ? malloc(size) : nullptr;
+    if (lane->data == nullptr) {
         return false;
     }
     first = &lane->gets->op;
@@ -167,7 +167,7 @@ static void run_gets(struct objio *objio,
     size_t n_lanes = 0;
 
     SORT(gets, n, by_node);
-    for (size_t i = 0; queue != NULL && i < n; i++) {
+    for (size_t i = 0; queue != nullptr && i < n; i++) {
         if (i == 0 || gets[i].op.node != gets[i - 1].op.node) {
             lanes[n_lanes++].gets = &gets[i];
         }
@@ -215,7 +215,7 @@ void small_read_all(struct objio *objio, struct small_read *reads, size_t n)
 
     for (size_t i = 0; i < n; i++) {
         reads[i].is_done = false;
-        if (lanes != NULL && gets != NULL &&
+        if (lanes != nullptr && gets != nullptr &&
             plan(objio, &reads[i], &gets[n_gets])) {
             gets[n_gets++].read = &reads[i];
         }

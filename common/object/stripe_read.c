@@ -158,7 +158,7 @@ static bool is_place_up(const struct stripe_read *read, uint32_t index)
 
 static uint8_t *slot_of(struct stripe_read *read, uint32_t index)
 {
-    if (read->slots[index] == NULL) {
+    if (read->slots[index] == nullptr) {
         size_t size = (read->hull.length + SLOT_ALIGN - 1) / SLOT_ALIGN;
 
         read->slots[index] = aligned_alloc(SLOT_ALIGN, size * SLOT_ALIGN);
@@ -301,7 +301,7 @@ static void fetch(struct stripe_read *read,
         target = wanted_target(read, index, range);
     } else {
         target = slot_of(read, index);
-        if (target == NULL) {
+        if (target == nullptr) {
             end_fetching(read, -ENOMEM);
             return;
         }
@@ -316,7 +316,7 @@ static void fetch(struct stripe_read *read,
     op->offset = range.start;
     op->length = range.length;
     op->target = target;
-    op->slices = read->wanted == bit ? context->slices : NULL;
+    op->slices = read->wanted == bit ? context->slices : nullptr;
     op->deadline_ms = context->deadline_ms;
     op->done = fetch_done;
     op->context = read;
@@ -506,7 +506,7 @@ static uint8_t *aligned_source(struct stripe_read *read, uint32_t index)
     if ((uintptr_t)source % EC_MEM_ALIGN != 0) {
         uint8_t *slot = slot_of(read, index);
 
-        if (slot != NULL) {
+        if (slot != nullptr) {
             memcpy(slot, source, read->hull.length);
         }
         source = slot;
@@ -529,7 +529,7 @@ static uint8_t *rebuild_target(struct stripe_read *read, uint32_t index)
 
 static int rebuild(struct stripe_read *read, uint32_t missing)
 {
-    uint8_t *blocks[EC_BLOCKS_MAX] = { NULL };
+    uint8_t *blocks[EC_BLOCKS_MAX] = { nullptr };
     int rc;
 
     for (uint32_t i = 0; i < n_blocks(read); i++) {
@@ -538,7 +538,7 @@ static int rebuild(struct stripe_read *read, uint32_t missing)
         if ((read->have | missing) & bit) {
             blocks[i] = read->have & bit ? aligned_source(read, i)
                                          : rebuild_target(read, i);
-            if (blocks[i] == NULL) {
+            if (blocks[i] == nullptr) {
                 return -ENOMEM;
             }
         }

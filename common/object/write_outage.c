@@ -128,7 +128,7 @@ static void probe(const struct objio *objio,
 {
     struct block_io *io = objio->config.io;
     struct block_queue *queue = io->queue(io);
-    struct probes probes = { .running = queue != NULL ? mask : 0 };
+    struct probes probes = { .running = queue != nullptr ? mask : 0 };
     struct block_op *ops = probes.ops;
 
     mask = probes.running;

@@ -134,9 +134,10 @@ grpc_call *rpc_grpc_call(grpc_channel *channel,
                          const char *method,
                          int64_t deadline_ms)
 {
-    return grpc_channel_create_call(channel, NULL, GRPC_PROPAGATE_DEFAULTS, cq,
-                                    grpc_slice_from_static_string(method), NULL,
-                                    rpc_deadline(deadline_ms), NULL);
+    return grpc_channel_create_call(channel, nullptr, GRPC_PROPAGATE_DEFAULTS,
+                                    cq, grpc_slice_from_static_string(method),
+                                    nullptr, rpc_deadline(deadline_ms),
+                                    nullptr);
 }
 
 grpc_metadata rpc_header(const char *text)
@@ -158,7 +159,7 @@ void rpc_cq_free(grpc_completion_queue *cq)
     gpr_timespec never = gpr_inf_future(GPR_CLOCK_MONOTONIC);
 
     grpc_completion_queue_shutdown(cq);
-    while (grpc_completion_queue_next(cq, never, NULL).type !=
+    while (grpc_completion_queue_next(cq, never, nullptr).type !=
            GRPC_QUEUE_SHUTDOWN) {
     }
     grpc_completion_queue_destroy(cq);

@@ -68,7 +68,7 @@ static void start_batch(struct rpc_exchange *exchange)
 
     memset(ops, 0, sizeof ops);
     ops[0].op = GRPC_OP_SEND_INITIAL_METADATA;
-    if (impl->relay != NULL) {
+    if (impl->relay != nullptr) {
         add_relay_header(impl, &ops[0]);
     }
     ops[1].op = GRPC_OP_SEND_MESSAGE;
@@ -85,7 +85,7 @@ static void start_batch(struct rpc_exchange *exchange)
     ops[5].data.recv_status_on_client.status = &impl->status;
     ops[5].data.recv_status_on_client.status_details = &impl->details;
     error = grpc_call_start_batch(exchange->call, ops, sizeof ops / sizeof *ops,
-                                  &impl->event, NULL);
+                                  &impl->event, nullptr);
     assert(error == GRPC_CALL_OK);
     (void)error;
 }
@@ -99,10 +99,10 @@ static const uint32_t *find_wait(const struct rpc_call *call)
         protobuf_c_message_descriptor_get_field_by_name(
             call->method->request_type, "wait_ms");
 
-    assert(field == NULL || field->type == PROTOBUF_C_TYPE_UINT32);
-    return field != NULL
+    assert(field == nullptr || field->type == PROTOBUF_C_TYPE_UINT32);
+    return field != nullptr
                ? (const void *)((const char *)call->request + field->offset)
-               : NULL;
+               : nullptr;
 }
 
 /* Returns whether the call has begun on an express connection. An error shows
@@ -112,7 +112,7 @@ static bool begin_express(struct rpc_queue *queue, struct rpc_call_impl *impl)
     struct express_frame request = { .text = impl->exchange.method };
 
     if (queue->is_shared || queue->n_express == EXPRESS_CALLS_MAX ||
-        impl->relay != NULL || !rpc_peer_is_up(impl->peer) ||
+        impl->relay != nullptr || !rpc_peer_is_up(impl->peer) ||
         !impl->exchange.is_prompt ||
         !rpc_link_begin_express(rpc_call_link(impl), &impl->exchange)) {
         return false;
@@ -167,7 +167,7 @@ static int try_start(struct rpc_queue *queue,
     int rc;
 
     assert(call->request->descriptor == call->method->request_type);
-    if (impl == NULL) {
+    if (impl == nullptr) {
         return -ENOMEM;
     }
     rc = rpc_message_pack(call->request, call->payload, call->payload_offset,
@@ -186,11 +186,12 @@ static int try_start(struct rpc_queue *queue,
     grpc_metadata_array_init(&impl->trailing_metadata);
     impl->details = grpc_empty_slice();
     impl->exchange = (struct rpc_exchange){
-        .method = impl->relay != NULL ? RPC_FORWARD_METHOD : call->method->path,
+        .method =
+            impl->relay != nullptr ? RPC_FORWARD_METHOD : call->method->path,
         .cq = queue->cq,
         .deadline_ms = extend_deadline(call->deadline_ms, peer),
-        .is_prompt = wait_ms == NULL,
-        .held_ms = wait_ms != NULL ? *wait_ms : 0,
+        .is_prompt = wait_ms == nullptr,
+        .held_ms = wait_ms != nullptr ? *wait_ms : 0,
         .start = start_batch
     };
     rc = enter_queue(queue, impl);
@@ -204,9 +205,9 @@ static int try_start(struct rpc_queue *queue,
 static void reset_results(struct rpc_call *call)
 {
     call->rc = 0;
-    call->reply = NULL;
-    call->impl = NULL;
-    call->next = NULL;
+    call->reply = nullptr;
+    call->impl = nullptr;
+    call->next = nullptr;
     call->is_finished = false;
     call->was_repeated = false;
 }
@@ -237,7 +238,7 @@ void rpc_call_cancel(struct rpc_call *call)
 {
     struct rpc_call_impl *impl = call->impl;
 
-    if (impl != NULL) {
+    if (impl != nullptr) {
         rpc_link_cancel(rpc_call_link(impl), &impl->exchange);
     }
 }
@@ -251,7 +252,8 @@ static int status_error(const struct rpc_call_impl *impl)
     case GRPC_STATUS_OK:
         return 0;
     case GRPC_STATUS_CANCELLED:
-        return impl->exchange.abort_reason != NULL ? -ECANCELED : -EHOSTUNREACH;
+        return impl->exchange.abort_reason != nullptr ? -ECANCELED
+                                                      : -EHOSTUNREACH;
     case GRPC_STATUS_DEADLINE_EXCEEDED:
         return -ETIMEDOUT;
     case GRPC_STATUS_UNAVAILABLE:
@@ -275,13 +277,15 @@ static int status_error(const struct rpc_call_impl *impl)
 static void note_failure(struct rpc_call_impl *impl)
 {
     const char *own = impl->exchange.abort_reason;
-    struct rpc_peer *contacted = impl->relay != NULL ? impl->relay : impl->peer;
+    struct rpc_peer *contacted =
+        impl->relay != nullptr ? impl->relay : impl->peer;
     enum rpc_cause cause;
 
     impl->reason =
-        own != NULL ? strdup(own)
-                    : strndup((const char *)GRPC_SLICE_START_PTR(impl->details),
-                              GRPC_SLICE_LENGTH(impl->details));
+        own != nullptr
+            ? strdup(own)
+            : strndup((const char *)GRPC_SLICE_START_PTR(impl->details),
+                      GRPC_SLICE_LENGTH(impl->details));
     cause = impl->status == GRPC_STATUS_UNAVAILABLE
                 ? rpc_texts_find_cause(rpc_call_reason(impl->call))
                 : RPC_CAUSE_UNKNOWN;
@@ -301,7 +305,7 @@ static void decode_reply(struct rpc_call_impl *impl)
     struct rpc_call *call = impl->call;
     grpc_byte_buffer *received = impl->received;
 
-    impl->received = NULL;
+    impl->received = nullptr;
     call->rc =
         rpc_message_unpack(call->method->reply_type, received, &impl->reply);
     if (call->rc == -EBADMSG) {
@@ -324,7 +328,7 @@ static void note_symptoms(const struct rpc_call_impl *impl, int64_t duration_ns)
             RPC_SYMPTOM_UNANSWERED | (is_stuck ? RPC_SYMPTOM_FAILED : 0);
     }
     rpc_peer_suspect(impl->peer, symptoms);
-    if (impl->relay != NULL) { /* its path may carry no other calls */
+    if (impl->relay != nullptr) { /* its path may carry no other calls */
         rpc_peer_suspect(impl->relay, symptoms);
     }
 }
@@ -350,26 +354,26 @@ static void end_grpc_call(struct rpc_call_impl *impl)
     grpc_metadata_array_destroy(&impl->initial_metadata);
     grpc_metadata_array_destroy(&impl->trailing_metadata);
     grpc_slice_unref(impl->details);
-    if (impl->relay != NULL) {
+    if (impl->relay != nullptr) {
         grpc_slice_unref(impl->header.value);
     }
 
-    if (impl->received != NULL) {
+    if (impl->received != nullptr) {
         grpc_byte_buffer_destroy(impl->received);
-        impl->received = NULL;
+        impl->received = nullptr;
     }
     grpc_byte_buffer_destroy(impl->sent);
-    impl->sent = NULL;
-    if (impl->exchange.call != NULL) {
+    impl->sent = nullptr;
+    if (impl->exchange.call != nullptr) {
         grpc_call_unref(impl->exchange.call);
-        impl->exchange.call = NULL;
+        impl->exchange.call = nullptr;
     }
 }
 
 void rpc_call_run_done(struct rpc_call *call)
 {
     call->is_finished = true;
-    if (call->done != NULL) {
+    if (call->done != nullptr) {
         call->done(call);
     }
 }
@@ -420,18 +424,19 @@ static void run_event(struct rpc_event *event, bool is_ok)
 
 const char *rpc_call_reason(const struct rpc_call *call)
 {
-    return call->impl != NULL && call->impl->reason != NULL ? call->impl->reason
-                                                            : "";
+    return call->impl != nullptr && call->impl->reason != nullptr
+               ? call->impl->reason
+               : "";
 }
 
 size_t rpc_call_payload_size(const struct rpc_call *call)
 {
-    return call->impl != NULL ? call->impl->reply.payload_size : 0;
+    return call->impl != nullptr ? call->impl->reply.payload_size : 0;
 }
 
 void rpc_call_copy_payload(const struct rpc_call *call, void *target)
 {
-    if (call->impl != NULL) {
+    if (call->impl != nullptr) {
         rpc_message_copy_payload(&call->impl->reply, target);
     }
 }
@@ -440,10 +445,10 @@ ProtobufCMessage *rpc_call_take_reply(struct rpc_call *call)
 {
     ProtobufCMessage *reply = call->reply;
 
-    if (reply != NULL) {
+    if (reply != nullptr) {
         assert(call->impl->reply.header == reply);
-        call->impl->reply.header = NULL;
-        call->reply = NULL;
+        call->impl->reply.header = nullptr;
+        call->reply = nullptr;
     }
     return reply;
 }
@@ -452,7 +457,7 @@ static void free_impl(void *owner)
 {
     struct rpc_call_impl *impl = owner;
 
-    assert(impl->exchange.call == NULL);
+    assert(impl->exchange.call == nullptr);
     rpc_message_close(&impl->reply);
     free(impl->reason);
     free(impl);
@@ -464,21 +469,21 @@ bool rpc_call_take_payload(struct rpc_call *call,
 {
     struct rpc_call_impl *impl = call->impl;
 
-    if (impl == NULL || impl->reply.n_iov > n_iov_max) {
+    if (impl == nullptr || impl->reply.n_iov > n_iov_max) {
         return false;
     }
     *ret_slices =
         (struct slices){ impl->reply.iov, impl->reply.n_iov, free_impl, impl };
-    call->impl = NULL;
+    call->impl = nullptr;
     return true;
 }
 
 void rpc_call_clear(struct rpc_call *call)
 {
-    if (call->impl != NULL) {
+    if (call->impl != nullptr) {
         free_impl(call->impl);
-        call->impl = NULL;
+        call->impl = nullptr;
     }
-    call->reply = NULL;
+    call->reply = nullptr;
     call->rc = 0;
 }

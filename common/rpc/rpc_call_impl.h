@@ -61,7 +61,7 @@ struct rpc_call_impl {
 
 static inline struct rpc_link *rpc_call_link(const struct rpc_call_impl *impl)
 {
-    struct rpc_peer *first = impl->relay != NULL ? impl->relay : impl->peer;
+    struct rpc_peer *first = impl->relay != nullptr ? impl->relay : impl->peer;
 
     return &first->links[impl->lane];
 }

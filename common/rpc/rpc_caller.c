@@ -34,7 +34,8 @@ static int read_role(grpc_call *call, struct role *ret_role)
     const grpc_auth_property *uri;
     int rc = -EACCES;
 
-    while (rc != 0 && (uri = grpc_auth_property_iterator_next(&uris)) != NULL) {
+    while (rc != 0 &&
+           (uri = grpc_auth_property_iterator_next(&uris)) != nullptr) {
         rc = parse_uri(uri, ret_role) == 0 ? 0 : -EACCES;
     }
     grpc_auth_context_release(context);
@@ -46,7 +47,7 @@ int rpc_caller_find(struct grpc_call *call,
                     struct rpc_caller *ret_caller)
 {
     *ret_caller = (struct rpc_caller){ .call = call, .record = record };
-    if (record == NULL) {
+    if (record == nullptr) {
         return read_role(call, &ret_caller->role);
     }
     ret_caller->role = record->role;
@@ -59,7 +60,7 @@ static void decode_address(char *text)
 {
     const char *from = text;
 
-    if (strchr(text, '[') != NULL) {
+    if (strchr(text, '[') != nullptr) {
         return;
     }
     while (*from != '\0') {
@@ -67,7 +68,7 @@ static void decode_address(char *text)
             isxdigit((unsigned char)from[2])) {
             const char digits[] = { from[1], from[2], '\0' };
 
-            *text++ = (char)strtoul(digits, NULL, 16);
+            *text++ = (char)strtoul(digits, nullptr, 16);
             from += 3;
         } else {
             *text++ = *from++;
@@ -89,11 +90,11 @@ void rpc_caller_address(const struct rpc_caller *caller, char *text)
 {
     size_t length = 0;
 
-    if (caller->record != NULL) {
+    if (caller->record != nullptr) {
         memcpy(text, caller->record->address, RPC_CALLER_ADDRESS_SIZE);
         return;
     }
-    if (caller->forwarded_from != NULL) {
+    if (caller->forwarded_from != nullptr) {
         (void)snprintf(text, RPC_CALLER_ADDRESS_SIZE,
                        "%s,via=", caller->forwarded_from);
         decode_address(text);
@@ -110,8 +111,8 @@ static int read_certificate(grpc_call *call,
     grpc_auth_property_iterator all = grpc_auth_context_find_properties_by_name(
         context, GRPC_X509_PEM_CERT_PROPERTY_NAME);
     const grpc_auth_property *pem = grpc_auth_property_iterator_next(&all);
-    int rc =
-        pem != NULL ? certificate_read(pem->value, ret_certificate) : -EINVAL;
+    int rc = pem != nullptr ? certificate_read(pem->value, ret_certificate)
+                            : -EINVAL;
 
     grpc_auth_context_release(context);
     return rc;
@@ -120,11 +121,11 @@ static int read_certificate(grpc_call *call,
 int rpc_caller_certificate(const struct rpc_caller *caller,
                            struct certificate *ret_certificate)
 {
-    if (caller->record != NULL) {
+    if (caller->record != nullptr) {
         *ret_certificate = caller->record->certificate;
         return caller->record->is_authenticated ? 0 : -EINVAL;
     }
-    if (caller->forwarded_from == NULL) {
+    if (caller->forwarded_from == nullptr) {
         return read_certificate(caller->call, ret_certificate);
     }
     (void)snprintf(ret_certificate->serial, sizeof ret_certificate->serial,

@@ -62,18 +62,19 @@ static int64_t server_deadline_ms(const struct rpc_exchange *exchange)
 static void create_call(struct rpc_exchange *exchange)
 {
     const struct rpc_channel *channel = exchange->channel;
-    grpc_channel *grpc = channel->grpc != NULL && exchange->abort_reason == NULL
-                             ? channel->grpc
-                             : rpc_timers_lame_channel(channel->route->timers);
+    grpc_channel *grpc =
+        channel->grpc != nullptr && exchange->abort_reason == nullptr
+            ? channel->grpc
+            : rpc_timers_lame_channel(channel->route->timers);
 
-    assert(exchange->call == NULL);
+    assert(exchange->call == nullptr);
     exchange->call = rpc_grpc_call(grpc, exchange->cq, exchange->method,
                                    server_deadline_ms(exchange));
 }
 
 int64_t rpc_channel_next_probe_ms(const struct rpc_channel *channel)
 {
-    return channel->probe == NULL ? channel->probe_ms : INT64_MAX;
+    return channel->probe == nullptr ? channel->probe_ms : INT64_MAX;
 }
 
 int64_t rpc_channel_add(struct rpc_channel *channel,
@@ -90,20 +91,20 @@ int64_t rpc_channel_add(struct rpc_channel *channel,
         exchange->abort_reason = DEADLINE_REASON;
         exchange->abort_status = GRPC_STATUS_DEADLINE_EXCEEDED;
     }
-    assert(exchange->wire == NULL || exchange->abort_reason == NULL);
-    if (exchange->wire == NULL &&
-        (channel->grpc != NULL || exchange->abort_reason != NULL ||
-         exchange->start == NULL)) {
+    assert(exchange->wire == nullptr || exchange->abort_reason == nullptr);
+    if (exchange->wire == nullptr &&
+        (channel->grpc != nullptr || exchange->abort_reason != nullptr ||
+         exchange->start == nullptr)) {
         create_call(exchange);
     }
-    if (channel->close_reason != NULL) {
+    if (channel->close_reason != nullptr) {
         return exchange->deadline_ms;
     }
     if (channel->probe_ms == INT64_MAX) {
         channel->probe_ms =
             on_grid(MAX(channel->replied_ms + PROBE_MS, now_ms + PROBE_MS / 2));
     }
-    if (exchange->wire == NULL) {
+    if (exchange->wire == nullptr) {
         channel->is_owed = true;
         (void)rpc_channel_hurry(channel, now_ms + exchange->held_ms);
     }
@@ -112,7 +113,7 @@ int64_t rpc_channel_add(struct rpc_channel *channel,
 
 int64_t rpc_channel_hurry(struct rpc_channel *channel, int64_t now_ms)
 {
-    if (channel->probe != NULL || channel->probe_ms == INT64_MAX) {
+    if (channel->probe != nullptr || channel->probe_ms == INT64_MAX) {
         return INT64_MAX;
     }
     channel->probe_ms =
@@ -126,15 +127,15 @@ static void note_reply(struct rpc_channel *channel, int64_t ms)
     const struct rpc_exchange *exchange;
 
     rpc_probe_free(channel->probe);
-    channel->probe = NULL;
+    channel->probe = nullptr;
     channel->replied_ms = ms;
     channel->probe_ms =
-        channel->n_exchanges > 0 && channel->close_reason == NULL
+        channel->n_exchanges > 0 && channel->close_reason == nullptr
             ? on_grid(ms + PROBE_MS)
             : INT64_MAX;
     channel->is_owed = false;
     TAILQ_FOREACH (exchange, &channel->exchanges, link) {
-        if (exchange->wire == NULL) {
+        if (exchange->wire == nullptr) {
             channel->is_owed = true;
             (void)rpc_channel_hurry(
                 channel, MAX(ms, exchange->begin_ms + exchange->held_ms));
@@ -158,13 +159,13 @@ static void return_wire(struct rpc_exchange *exchange, int64_t now_ms)
         fault = EXPRESS_STALLED;
     }
     express_pool_put(pool, exchange->wire, fault, now_ms);
-    exchange->wire = NULL;
+    exchange->wire = nullptr;
 }
 
 bool rpc_channel_fall_back(struct rpc_exchange *exchange)
 {
     assert(express_wire_fault(exchange->wire) != EXPRESS_SOUND);
-    if (exchange->abort_reason != NULL) {
+    if (exchange->abort_reason != nullptr) {
         return false;
     }
     return_wire(exchange, clock_mono_ms());
@@ -182,7 +183,7 @@ static bool replaces_probe(const struct rpc_exchange *exchange, int64_t now_ms)
 {
     const struct rpc_channel *channel = exchange->channel;
 
-    return exchange->wire == NULL || !channel->is_owed ||
+    return exchange->wire == nullptr || !channel->is_owed ||
            (channel->express.is_bulk &&
             now_ms >= exchange->begin_ms + SATURATED_MS);
 }
@@ -194,12 +195,12 @@ void rpc_channel_remove(struct rpc_exchange *exchange, grpc_status_code status)
     bool is_alive =
         rpc_status_is_reply(status) && replaces_probe(exchange, now_ms);
 
-    if (exchange->wire != NULL) {
+    if (exchange->wire != nullptr) {
         return_wire(exchange, now_ms);
     }
     TAILQ_REMOVE(&channel->exchanges, exchange, link);
     channel->n_exchanges--;
-    exchange->channel = NULL;
+    exchange->channel = nullptr;
     if (is_alive) {
         note_reply(channel, now_ms);
     }
@@ -209,15 +210,15 @@ void rpc_channel_abort(struct rpc_exchange *exchange,
                        grpc_status_code status,
                        const char *reason)
 {
-    if (exchange->abort_reason != NULL) {
+    if (exchange->abort_reason != nullptr) {
         return;
     }
     exchange->abort_reason = reason;
     exchange->abort_status = status;
-    if (exchange->wire != NULL) {
+    if (exchange->wire != nullptr) {
         express_wire_break(exchange->wire, EXPRESS_CLOSED);
-    } else if (exchange->call != NULL) {
-        (void)grpc_call_cancel(exchange->call, NULL);
+    } else if (exchange->call != nullptr) {
+        (void)grpc_call_cancel(exchange->call, nullptr);
     } else {
         create_call(exchange);
         exchange->start(exchange);
@@ -252,11 +253,12 @@ static bool is_saturated(const struct rpc_channel *channel)
 static void send_probe(struct rpc_channel *channel)
 {
     const struct rpc_route *route = channel->route;
-    struct rpc_dialer *own = is_saturated(channel) ? new_dialer(channel) : NULL;
+    struct rpc_dialer *own =
+        is_saturated(channel) ? new_dialer(channel) : nullptr;
 
-    channel->probe =
-        rpc_probe_start(own != NULL ? rpc_dialer_channel(own) : channel->grpc,
-                        own, rpc_timers_cq(route->timers), RPC_PROBE_METHOD);
+    channel->probe = rpc_probe_start(
+        own != nullptr ? rpc_dialer_channel(own) : channel->grpc, own,
+        rpc_timers_cq(route->timers), RPC_PROBE_METHOD);
     channel->probed_ms = clock_mono_ms();
     channel->verdict_ms = on_grid(channel->probed_ms + PROBE_MS);
 }
@@ -277,16 +279,16 @@ bool rpc_channel_check(struct rpc_channel *channel,
     int64_t next_ms = expire(channel, now_ms);
 
     *due_ms = MIN(*due_ms, next_ms);
-    if (channel->grpc == NULL) {
+    if (channel->grpc == nullptr) {
         return true;
     }
     next_ms = express_pool_check(&channel->express, channel->grpc,
                                  rpc_timers_cq(channel->route->timers), now_ms);
     *due_ms = MIN(*due_ms, next_ms);
-    if (channel->probe != NULL && is_probe_over(channel)) {
+    if (channel->probe != nullptr && is_probe_over(channel)) {
         note_reply(channel, channel->probed_ms);
     }
-    if (channel->probe != NULL && now_ms >= channel->verdict_ms) {
+    if (channel->probe != nullptr && now_ms >= channel->verdict_ms) {
         if (now_ms < channel->verdict_ms + STALL_MS ||
             channel->verdict_ms > channel->probed_ms + PROBE_MS) {
             return false;
@@ -294,7 +296,7 @@ bool rpc_channel_check(struct rpc_channel *channel,
         /* The reply may be unread in the socket. This is granted once. */
         channel->verdict_ms = now_ms + PROBE_MS / 2;
     }
-    if (channel->probe == NULL && now_ms >= channel->probe_ms) {
+    if (channel->probe == nullptr && now_ms >= channel->probe_ms) {
         send_probe(channel);
     }
     next_ms =
@@ -310,8 +312,8 @@ struct rpc_channel *rpc_channel_new(const struct rpc_route *route,
 {
     struct rpc_channel *channel = calloc(1, sizeof *channel);
 
-    if (channel == NULL) {
-        return NULL;
+    if (channel == nullptr) {
+        return nullptr;
     }
     channel->route = route;
     channel->is_patient = is_patient;
@@ -328,7 +330,7 @@ struct rpc_channel *rpc_channel_new(const struct rpc_route *route,
 
 bool rpc_channel_is_pending(const struct rpc_channel *channel)
 {
-    return channel->grpc == NULL && channel->close_reason == NULL;
+    return channel->grpc == nullptr && channel->close_reason == nullptr;
 }
 
 void rpc_channel_open(struct rpc_channel *channel)
@@ -340,7 +342,7 @@ void rpc_channel_open(struct rpc_channel *channel)
     channel->grpc = rpc_dialer_channel(channel->dialer);
     note_reply(channel, clock_mono_ms());
     TAILQ_FOREACH (exchange, &channel->exchanges, link) {
-        if (exchange->call == NULL) {
+        if (exchange->call == nullptr) {
             create_call(exchange);
             exchange->start(exchange);
         }
@@ -357,10 +359,10 @@ void rpc_channel_close(struct rpc_channel *channel, const char *reason)
     }
     express_pool_clear(&channel->express);
     rpc_probe_free(channel->probe);
-    channel->probe = NULL;
+    channel->probe = nullptr;
     rpc_dialer_free(channel->dialer);
-    channel->dialer = NULL;
-    channel->grpc = NULL;
+    channel->dialer = nullptr;
+    channel->grpc = nullptr;
 }
 
 void rpc_channel_free(struct rpc_channel *channel)
@@ -373,7 +375,7 @@ void rpc_channel_free(struct rpc_channel *channel)
 grpc_connectivity_state rpc_channel_state(const struct rpc_channel *channel,
                                           bool connects)
 {
-    if (channel->grpc != NULL) {
+    if (channel->grpc != nullptr) {
         return grpc_channel_check_connectivity_state(channel->grpc, connects);
     }
     return rpc_channel_is_pending(channel) ? GRPC_CHANNEL_CONNECTING

@@ -108,13 +108,13 @@ static int64_t poll_when_idle(void *context)
 
 static int start_poller(struct rpc_client *client)
 {
-    client->idle = grpc_completion_queue_create_for_next(NULL);
+    client->idle = grpc_completion_queue_create_for_next(nullptr);
     return worker_start(&client->poller, "rpc-idle", poll_when_idle, client, 0);
 }
 
 static void stop_poller(struct rpc_client *client)
 {
-    if (client->idle == NULL) {
+    if (client->idle == nullptr) {
         return;
     }
     worker_request_stop(&client->poller);
@@ -125,7 +125,7 @@ static void stop_poller(struct rpc_client *client)
 
 bool rpc_client_polls(const struct rpc_client *client)
 {
-    return client->idle != NULL;
+    return client->idle != nullptr;
 }
 
 struct rpc_timers *rpc_client_timers(const struct rpc_client *client)
@@ -140,7 +140,7 @@ struct rpc_long_polls *rpc_client_long_polls(struct rpc_client *client)
 
 void rpc_client_check_long_polls(struct rpc_client *client)
 {
-    if (client != NULL) {
+    if (client != nullptr) {
         worker_wake(&client->poller);
     }
 }
@@ -183,7 +183,7 @@ int rpc_client_new(bool polls, struct rpc_client **ret_client)
 {
     struct rpc_client *client = calloc(1, sizeof *client);
 
-    if (client == NULL) {
+    if (client == nullptr) {
         return -ENOMEM;
     }
     if (job_local_init(&client->thread_queue, free_thread_queue) != 0) {
@@ -191,8 +191,8 @@ int rpc_client_new(bool polls, struct rpc_client **ret_client)
         return -ENOMEM;
     }
     rpc_grpc_ref();
-    (void)pthread_mutex_init(&client->lock, NULL);
-    (void)pthread_mutex_init(&client->long_polls.lock, NULL);
+    (void)pthread_mutex_init(&client->lock, nullptr);
+    (void)pthread_mutex_init(&client->long_polls.lock, nullptr);
     if (metric_table_new(&client->calls) != 0 ||
         rpc_timers_new(&client->timers) != 0 ||
         rpc_dialers_new(client->timers, &client->dialers) != 0 ||
@@ -214,7 +214,7 @@ int rpc_client_set_identity(struct rpc_client *client,
     old = client->identity;
     client->identity = identity_ref(identity);
     for (struct rpc_peer *peer = client->peers;
-         peer != NULL && rc == 0 && !identity_is_same(old, identity);
+         peer != nullptr && rc == 0 && !identity_is_same(old, identity);
          peer = peer->next) {
         rc = rpc_peer_set_identity(peer, identity);
     }
@@ -226,16 +226,16 @@ int rpc_client_set_identity(struct rpc_client *client,
 bool rpc_client_has_identity(struct rpc_client *client)
 {
     LOCK_GUARD(&client->lock);
-    return client->identity != NULL;
+    return client->identity != nullptr;
 }
 
 bool rpc_client_role(struct rpc_client *client, struct role *ret_role)
 {
     LOCK_GUARD(&client->lock);
-    if (client->identity != NULL) {
+    if (client->identity != nullptr) {
         *ret_role = *identity_role(client->identity);
     }
-    return client->identity != NULL;
+    return client->identity != nullptr;
 }
 
 struct rpc_extension *rpc_client_extend(
@@ -243,7 +243,7 @@ struct rpc_extension *rpc_client_extend(
     struct rpc_extension *(*create)(struct rpc_client *client))
 {
     LOCK_GUARD(&client->lock);
-    if (client->extension == NULL) {
+    if (client->extension == nullptr) {
         client->extension = create(client);
     }
     return client->extension;
@@ -270,7 +270,7 @@ void rpc_client_free(struct rpc_client *client)
 {
     struct rpc_peer *peer;
 
-    if (client == NULL) {
+    if (client == nullptr) {
         return;
     }
     rpc_queue_free(job_local_get(&client->thread_queue));
@@ -278,10 +278,10 @@ void rpc_client_free(struct rpc_client *client)
     assert(client->n_queues == 0);
     (void)pthread_mutex_unlock(&client->lock);
     rpc_timers_stop(client->timers);
-    if (client->extension != NULL) {
+    if (client->extension != nullptr) {
         client->extension->free(client->extension);
     }
-    while ((peer = client->peers) != NULL) {
+    while ((peer = client->peers) != nullptr) {
         client->peers = peer->next;
         rpc_peer_free(peer);
     }
@@ -304,13 +304,13 @@ static struct rpc_peer *find_peer_locked(const struct rpc_client *client,
                                          const char *address)
 {
     for (struct rpc_peer *peer = client->buckets[node % N_BUCKETS];
-         peer != NULL; peer = peer->next_in_bucket) {
+         peer != nullptr; peer = peer->next_in_bucket) {
         if (peer->node == node &&
             (peer->is_pinned || strcmp(peer->address, address) == 0)) {
             return peer;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static void limit_idle(struct rpc_peer *peer, int64_t idle_ms)
@@ -342,7 +342,7 @@ void rpc_client_limit_idle(struct rpc_client *client, int64_t idle_ms)
 {
     LOCK_GUARD(&client->lock);
     for (struct rpc_peer *peer = client->peers;
-         peer != NULL && idle_ms != client->idle_ms; peer = peer->next) {
+         peer != nullptr && idle_ms != client->idle_ms; peer = peer->next) {
         limit_idle(peer, idle_ms);
     }
     client->idle_ms = idle_ms;
@@ -352,7 +352,7 @@ void rpc_client_watch_peers(struct rpc_client *client, struct rpc_timer *watch)
 {
     LOCK_GUARD(&client->lock);
     client->watch = watch;
-    for (struct rpc_peer *peer = client->peers; peer != NULL;
+    for (struct rpc_peer *peer = client->peers; peer != nullptr;
          peer = peer->next) {
         rpc_peer_watch(peer, watch);
     }
@@ -368,7 +368,7 @@ int rpc_client_node(struct rpc_client *client,
 
     (void)pthread_mutex_lock(&client->lock);
     peer = find_peer_locked(client, node, address);
-    if (peer == NULL) {
+    if (peer == nullptr) {
         rc = rpc_peer_new(client->timers, client->dialers, client->identity,
                           node, address, &peer);
         if (rc == 0) {
@@ -421,10 +421,10 @@ struct rpc_queue *rpc_client_thread_queue(struct rpc_client *client)
 {
     struct rpc_queue *queue = job_local_get(&client->thread_queue);
 
-    if (queue == NULL && rpc_queue_new(client, &queue) == 0 &&
+    if (queue == nullptr && rpc_queue_new(client, &queue) == 0 &&
         job_local_set(&client->thread_queue, queue) != 0) {
         rpc_queue_free(queue);
-        queue = NULL;
+        queue = nullptr;
     }
     return queue;
 }

@@ -52,7 +52,7 @@ static int verify_node(const char *host, const char *certificate, void *context)
 
 int rpc_credentials_check(const struct identity *identity, const char *address)
 {
-    return identity != NULL || rpc_address_is_loopback(address) ? 0 : -EPERM;
+    return identity != nullptr || rpc_address_is_loopback(address) ? 0 : -EPERM;
 }
 
 grpc_channel_credentials *rpc_credentials_channel(
@@ -65,14 +65,14 @@ grpc_channel_credentials *rpc_credentials_channel(
     };
     grpc_ssl_pem_key_cert_pair pair;
 
-    if (identity == NULL) {
+    if (identity == nullptr) {
         return grpc_insecure_credentials_create();
     }
     pair = (grpc_ssl_pem_key_cert_pair){ identity_key(identity),
                                          identity_certificate(identity) };
     return grpc_ssl_credentials_create_ex(
-        identity_authorities(identity), pair.cert_chain != NULL ? &pair : NULL,
-        &verify, NULL);
+        identity_authorities(identity),
+        pair.cert_chain != nullptr ? &pair : nullptr, &verify, nullptr);
 }
 
 /* ----------------------------------------------------------------- servers */
@@ -84,10 +84,10 @@ int rpc_server_identity_new(struct identity *identity,
     struct rpc_server_identity *server_identity =
         calloc(1, sizeof *server_identity);
 
-    if (server_identity == NULL) {
+    if (server_identity == nullptr) {
         return -ENOMEM;
     }
-    (void)pthread_mutex_init(&server_identity->lock, NULL);
+    (void)pthread_mutex_init(&server_identity->lock, nullptr);
     server_identity->allows_anonymous = allows_anonymous;
     server_identity->identity = identity_ref(identity);
     server_identity->is_changed = true;
@@ -97,7 +97,7 @@ int rpc_server_identity_new(struct identity *identity,
 
 void rpc_server_identity_free(struct rpc_server_identity *server_identity)
 {
-    if (server_identity != NULL) {
+    if (server_identity != nullptr) {
         identity_unref(server_identity->identity);
         (void)pthread_mutex_destroy(&server_identity->lock);
         free(server_identity);
@@ -107,7 +107,7 @@ void rpc_server_identity_free(struct rpc_server_identity *server_identity)
 bool rpc_server_identity_is_secure(
     const struct rpc_server_identity *server_identity)
 {
-    return server_identity->identity != NULL;
+    return server_identity->identity != nullptr;
 }
 
 void rpc_server_identity_change(struct rpc_server_identity *server_identity,
@@ -129,7 +129,7 @@ static grpc_ssl_server_certificate_config *make_config(
     const struct rpc_server_identity *server_identity)
 {
     const struct identity *identity = server_identity->identity;
-    grpc_ssl_pem_key_cert_pair pair = { identity_key(identity), NULL };
+    grpc_ssl_pem_key_cert_pair pair = { identity_key(identity), nullptr };
     grpc_ssl_server_certificate_config *config;
     char *chain;
 
@@ -137,7 +137,7 @@ static grpc_ssl_server_certificate_config *make_config(
                  server_identity->allows_anonymous
                      ? identity_authorities(identity)
                      : "") < 0) {
-        return NULL;
+        return nullptr;
     }
     pair.cert_chain = chain;
     config = grpc_ssl_server_certificate_config_create(
@@ -158,9 +158,10 @@ static grpc_ssl_certificate_config_reload_status fetch_config(
     LOCK_GUARD(&server_identity->lock);
     if (server_identity->is_changed) {
         *ret_config = make_config(server_identity);
-        server_identity->is_changed = *ret_config == NULL;
-        status = *ret_config != NULL ? GRPC_SSL_CERTIFICATE_CONFIG_RELOAD_NEW
-                                     : GRPC_SSL_CERTIFICATE_CONFIG_RELOAD_FAIL;
+        server_identity->is_changed = *ret_config == nullptr;
+        status = *ret_config != nullptr
+                     ? GRPC_SSL_CERTIFICATE_CONFIG_RELOAD_NEW
+                     : GRPC_SSL_CERTIFICATE_CONFIG_RELOAD_FAIL;
     }
     return status;
 }
@@ -170,7 +171,7 @@ int rpc_credentials_server(struct rpc_server_identity *server_identity,
                            grpc_server_credentials **ret_credentials,
                            struct errmsg *msg)
 {
-    if (server_identity->identity == NULL) {
+    if (server_identity->identity == nullptr) {
         if (!rpc_address_is_loopback(listen)) {
             errmsg_set(msg,
                        "cannot listen on %s without an identity: all data "

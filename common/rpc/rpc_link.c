@@ -57,18 +57,18 @@ static struct rpc_channel *add_channel_locked(struct rpc_link *link,
                                               int64_t now_ms)
 {
     struct rpc_channel *channel =
-        rpc_channel_new(&link->route, link->current != NULL);
+        rpc_channel_new(&link->route, link->current != nullptr);
 
-    if (channel != NULL) {
+    if (channel != nullptr) {
         LIST_INSERT_HEAD(&link->channels, channel, link);
     }
     link->attempt_ms = now_ms;
-    link->retry_ms = link->next != NULL && link->route.target[0] != '\0'
+    link->retry_ms = link->next != nullptr && link->route.target[0] != '\0'
                          ? backoff_next(link->retry_ms, 0, ATTEMPT_MS)
                          : RETRY_MS;
-    if (link->name != NULL && link->lookup == NULL &&
+    if (link->name != nullptr && link->lookup == nullptr &&
         rpc_lookup_start(link->name, on_resolved, link, &link->lookup) != 0) {
-        link->lookup = NULL; /* as if it had failed */
+        link->lookup = nullptr; /* as if it had failed */
     }
     rpc_timer_advance(&link->timer, next_check_ms(now_ms));
     return channel;
@@ -82,7 +82,7 @@ static void end_pending_locked(const struct rpc_link *link,
     if (link->route.target[0] != '\0') {
         rpc_channel_open(channel);
         (void)rpc_channel_state(channel, true); /* it may have no call yet */
-    } else if (link->lookup == NULL ||
+    } else if (link->lookup == nullptr ||
                now_ms >= link->attempt_ms + ATTEMPT_MS) {
         rpc_channel_close(channel, "cannot resolve the host name");
     }
@@ -92,18 +92,18 @@ static void end_pending_locked(const struct rpc_link *link,
  * one, unless they wait there for a connection. */
 static void try_next_locked(struct rpc_link *link)
 {
-    if (link->next == NULL ||
+    if (link->next == nullptr ||
         rpc_channel_state(link->next, true) != GRPC_CHANNEL_READY) {
         return;
     }
     link->current = link->next;
-    link->next = NULL;
+    link->next = nullptr;
     link->is_outdated = false;
 }
 
 static bool is_retry_due_locked(const struct rpc_link *link, int64_t now_ms)
 {
-    bool is_trying = link->next != NULL && !has_failed(link->next);
+    bool is_trying = link->next != nullptr && !has_failed(link->next);
 
     return now_ms >=
            link->attempt_ms + (is_trying ? ATTEMPT_MS : link->retry_ms);
@@ -119,11 +119,11 @@ static int64_t maintain_locked(struct rpc_link *link, int64_t now_ms)
 
     if ((is_bad || is_brief) && link->current->n_exchanges == 0 &&
         now_ms >= end_ms) {
-        link->current = link->next = NULL;
+        link->current = link->next = nullptr;
         return INT64_MAX;
     }
     if (!is_bad) {
-        link->next = NULL;
+        link->next = nullptr;
         link->retry_ms = RETRY_MS;
         if (rpc_channel_state(link->current, false) ==
             GRPC_CHANNEL_CONNECTING) {
@@ -142,8 +142,8 @@ static int64_t maintain_locked(struct rpc_link *link, int64_t now_ms)
     }
     /* In a large cluster, only a waiting stream is worth gRPC's quick retries.
      */
-    if (link->idle_ms > 0 && link->next != NULL &&
-        link->current->n_exchanges == 0 && link->current->grpc != NULL &&
+    if (link->idle_ms > 0 && link->next != nullptr &&
+        link->current->n_exchanges == 0 && link->current->grpc != nullptr &&
         has_failed(link->current)) {
         rpc_channel_close(link->current, "failed to connect");
     }
@@ -159,7 +159,7 @@ static void close_unresponsive_locked(struct rpc_link *link,
 {
     if (channel == link->current &&
         rpc_channel_state(channel, false) == GRPC_CHANNEL_READY) {
-        link->current = link->next = NULL;
+        link->current = link->next = nullptr;
     }
     rpc_channel_close(channel, "the peer does not respond");
 }
@@ -169,7 +169,7 @@ static void free_replaced_locked(struct rpc_link *link)
     struct rpc_channel *after;
 
     for (struct rpc_channel *channel = LIST_FIRST(&link->channels);
-         channel != NULL; channel = after) {
+         channel != nullptr; channel = after) {
         after = LIST_NEXT(channel, link);
         if (channel == link->current || channel == link->next) {
             continue;
@@ -191,7 +191,7 @@ static void check_lookup_locked(struct rpc_link *link)
     memcpy(before, link->route.target, sizeof before);
     if (rpc_lookup_result(link->lookup, link->route.target) != -EINPROGRESS) {
         rpc_lookup_free(link->lookup);
-        link->lookup = NULL;
+        link->lookup = nullptr;
     }
     if (strcmp(before, link->route.target) != 0) {
         link->retry_ms = RETRY_MS;
@@ -206,7 +206,7 @@ static int64_t check(void *context, int64_t now_ms)
     int64_t due_ms = INT64_MAX;
 
     LOCK_GUARD(&link->lock);
-    if (link->lookup != NULL) {
+    if (link->lookup != nullptr) {
         check_lookup_locked(link);
     }
     LIST_FOREACH (channel, &link->channels, link) {
@@ -217,7 +217,7 @@ static int64_t check(void *context, int64_t now_ms)
             close_unresponsive_locked(link, channel);
         }
     }
-    if (link->current != NULL) {
+    if (link->current != nullptr) {
         int64_t next_ms = maintain_locked(link, now_ms);
 
         due_ms = MIN(due_ms, next_ms);
@@ -236,18 +236,18 @@ int rpc_link_begin(struct rpc_link *link, struct rpc_exchange *exchange)
     LOCK_GUARD(&link->lock);
     link->used_ms = now_ms;
     try_next_locked(link);
-    if (link->current != NULL && link->current->is_patient &&
+    if (link->current != nullptr && link->current->is_patient &&
         rpc_channel_state(link->current, false) == GRPC_CHANNEL_IDLE) {
-        link->current = link->next = NULL; /* the call would wait for it */
+        link->current = link->next = nullptr; /* the call would wait for it */
     }
-    if (link->current == NULL) {
+    if (link->current == nullptr) {
         link->current = add_channel_locked(link, now_ms);
         link->is_outdated = false;
     }
-    if (link->current != NULL) {
+    if (link->current != nullptr) {
         rpc_timer_advance(&link->timer,
                           rpc_channel_add(link->current, exchange, now_ms));
-        rc = exchange->call != NULL ? 0 : -EINPROGRESS;
+        rc = exchange->call != nullptr ? 0 : -EINPROGRESS;
     }
     return rc;
 }
@@ -260,12 +260,12 @@ bool rpc_link_begin_express(struct rpc_link *link,
 
     LOCK_GUARD(&link->lock);
     channel = link->current;
-    if (channel == NULL || channel->grpc == NULL || link->next != NULL ||
-        exchange->deadline_ms <= now_ms) {
+    if (channel == nullptr || channel->grpc == nullptr ||
+        link->next != nullptr || exchange->deadline_ms <= now_ms) {
         return false;
     }
     exchange->wire = express_pool_take(&channel->express, now_ms);
-    if (exchange->wire == NULL) {
+    if (exchange->wire == nullptr) {
         rpc_timer_advance(&link->timer, channel->express.due_ms);
         return false;
     }
@@ -294,12 +294,12 @@ void rpc_link_hurry(struct rpc_link *link, const struct rpc_exchange *exchange)
 void rpc_link_prepare(struct rpc_link *link)
 {
     LOCK_GUARD(&link->lock);
-    if (link->current == NULL) {
+    if (link->current == nullptr) {
         link->used_ms = clock_mono_ms();
         link->current = add_channel_locked(link, link->used_ms);
         link->is_outdated = false;
     }
-    if (link->current != NULL) {
+    if (link->current != nullptr) {
         (void)rpc_channel_state(link->current, true);
     }
 }
@@ -307,7 +307,7 @@ void rpc_link_prepare(struct rpc_link *link)
 void rpc_link_cancel(struct rpc_link *link, struct rpc_exchange *exchange)
 {
     LOCK_GUARD(&link->lock);
-    if (exchange->channel != NULL) {
+    if (exchange->channel != nullptr) {
         rpc_channel_abort(exchange, GRPC_STATUS_CANCELLED, "cancelled");
     }
 }
@@ -316,7 +316,7 @@ bool rpc_link_has_moved(struct rpc_link *link,
                         const struct rpc_exchange *exchange)
 {
     LOCK_GUARD(&link->lock);
-    return link->current != NULL && link->current != exchange->channel;
+    return link->current != nullptr && link->current != exchange->channel;
 }
 
 grpc_status_code rpc_link_end(struct rpc_link *link,
@@ -328,8 +328,8 @@ grpc_status_code rpc_link_end(struct rpc_link *link,
     LOCK_GUARD(&link->lock);
     channel = exchange->channel;
     if (rpc_status_is_reply(status)) {
-        exchange->abort_reason = NULL; /* the reply was first */
-    } else if (exchange->abort_reason != NULL) {
+        exchange->abort_reason = nullptr; /* the reply was first */
+    } else if (exchange->abort_reason != nullptr) {
         status = exchange->abort_status;
     } else if (status == GRPC_STATUS_UNKNOWN) {
         status =
@@ -352,19 +352,19 @@ void rpc_link_init(struct rpc_link *link,
                    bool is_brief)
 {
     *link = (struct rpc_link){
-        .name = route->target[0] == '\0' ? address : NULL,
+        .name = route->target[0] == '\0' ? address : nullptr,
         .timer = { .run = check, .context = link },
         .route = *route,
         .is_brief = is_brief,
     };
-    (void)pthread_mutex_init(&link->lock, NULL);
+    (void)pthread_mutex_init(&link->lock, nullptr);
     rpc_timers_add(route->timers, &link->timer);
 }
 
 void rpc_link_close(struct rpc_link *link)
 {
     rpc_lookup_free(link->lookup);
-    link->current = link->next = NULL;
+    link->current = link->next = nullptr;
     free_replaced_locked(link);
     assert(LIST_EMPTY(&link->channels));
     grpc_channel_credentials_release(link->route.credentials);
@@ -375,7 +375,7 @@ void rpc_link_limit_idle(struct rpc_link *link, int64_t idle_ms)
 {
     LOCK_GUARD(&link->lock);
     link->idle_ms = idle_ms;
-    if (link->current != NULL) {
+    if (link->current != nullptr) {
         rpc_timer_advance(&link->timer, 0);
     }
 }
@@ -386,7 +386,7 @@ void rpc_link_set_credentials(struct rpc_link *link,
     LOCK_GUARD(&link->lock);
     grpc_channel_credentials_release(link->route.credentials);
     link->route.credentials = credentials;
-    if (link->current != NULL) {
+    if (link->current != nullptr) {
         link->is_outdated = true;
         link->next = add_channel_locked(link, clock_mono_ms());
         try_next_locked(link);
@@ -405,7 +405,7 @@ void rpc_link_get_target(struct rpc_link *link,
 bool rpc_link_is_connected(struct rpc_link *link)
 {
     LOCK_GUARD(&link->lock);
-    return link->current != NULL &&
+    return link->current != nullptr &&
            rpc_channel_state(link->current, false) == GRPC_CHANNEL_READY;
 }
 

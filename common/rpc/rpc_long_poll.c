@@ -75,8 +75,8 @@ static int run_on_server(struct rpc_client *client,
     while (rc == 0 && !wait_a_slice(&waiter) && !should_abort(context)) {
     }
     rpc_queue_free(queue); /* cancels the call, and waits for its end */
-    call->done = NULL;
-    call->context = NULL;
+    call->done = nullptr;
+    call->context = nullptr;
     (void)pthread_cond_destroy(&waiter.finished);
     return rc != 0 ? rc : call->rc;
 }
@@ -138,11 +138,11 @@ int rpc_call_long_poll(struct rpc_client *client,
                                   .should_abort = should_abort,
                                   .context = context };
 
-    if (rpc_client_server_cq(client) != NULL) {
+    if (rpc_client_server_cq(client) != nullptr) {
         return run_on_server(client, peer, call, should_abort, context);
     }
     poll.queue = rpc_client_thread_queue(client);
-    if (poll.queue == NULL) {
+    if (poll.queue == nullptr) {
         return -ENOMEM;
     }
     rpc_call_start(poll.queue, peer, call);

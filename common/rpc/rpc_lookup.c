@@ -31,8 +31,8 @@ static void add_address(struct rpc_lookup *lookup, const struct addrinfo *info)
     size_t room = sizeof lookup->target - length;
     char host[INET6_ADDRSTRLEN];
 
-    if (getnameinfo(info->ai_addr, info->ai_addrlen, host, sizeof host, NULL, 0,
-                    NI_NUMERICHOST) != 0) {
+    if (getnameinfo(info->ai_addr, info->ai_addrlen, host, sizeof host, nullptr,
+                    0, NI_NUMERICHOST) != 0) {
         return;
     }
     if ((size_t)snprintf(lookup->target + length, room, "%s[%s%s]:%u",
@@ -50,8 +50,8 @@ static void *resolve(void *context)
     struct addrinfo *infos;
 
     (void)pthread_setname_np(pthread_self(), "rpc-lookup");
-    if (getaddrinfo(lookup->host, NULL, &hints, &infos) == 0) {
-        for (const struct addrinfo *info = infos; info != NULL;
+    if (getaddrinfo(lookup->host, nullptr, &hints, &infos) == 0) {
+        for (const struct addrinfo *info = infos; info != nullptr;
              info = info->ai_next) {
             add_address(lookup, info);
         }
@@ -59,12 +59,12 @@ static void *resolve(void *context)
     }
     LOCK_GUARD(&lock);
     lookup->rc = lookup->target[0] != '\0' ? 0 : -EHOSTUNREACH;
-    if (lookup->done != NULL) {
+    if (lookup->done != nullptr) {
         lookup->done(lookup->context);
     } else {
         free(lookup);
     }
-    return NULL;
+    return nullptr;
 }
 
 int rpc_lookup_start(const char *address,
@@ -75,7 +75,7 @@ int rpc_lookup_start(const char *address,
     struct rpc_lookup *lookup = calloc(1, sizeof *lookup);
     pthread_t thread;
 
-    if (lookup == NULL) {
+    if (lookup == nullptr) {
         return -ENOMEM;
     }
     rpc_address_host(address, lookup->host);
@@ -83,7 +83,7 @@ int rpc_lookup_start(const char *address,
     lookup->done = done;
     lookup->context = context;
     lookup->rc = -EINPROGRESS;
-    if (pthread_create(&thread, NULL, resolve, lookup) != 0) {
+    if (pthread_create(&thread, nullptr, resolve, lookup) != 0) {
         free(lookup);
         return -EAGAIN;
     }
@@ -108,11 +108,11 @@ int rpc_lookup_result(struct rpc_lookup *lookup,
 
 void rpc_lookup_free(struct rpc_lookup *lookup)
 {
-    if (lookup == NULL) {
+    if (lookup == nullptr) {
         return;
     }
     LOCK_GUARD(&lock);
-    lookup->done = NULL;
+    lookup->done = nullptr;
     if (lookup->rc != -EINPROGRESS) {
         free(lookup);
     }

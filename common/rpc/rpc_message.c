@@ -53,7 +53,7 @@ int rpc_message_pack(const ProtobufCMessage *message,
         slices[0] = grpc_slice_malloc(header_size);
         (void)protobuf_c_message_pack(message, GRPC_SLICE_START_PTR(slices[0]));
     } else {
-        assert(payload != NULL && offset <= payload->size &&
+        assert(payload != nullptr && offset <= payload->size &&
                size <= payload->size - offset);
         slices[0] = grpc_slice_malloc(header_size + BULK_PREFIX_SIZE_MAX);
         p = GRPC_SLICE_START_PTR(slices[0]);
@@ -196,11 +196,11 @@ static const ProtobufCFieldDescriptor *bulk_field(
     const ProtobufCFieldDescriptor *field =
         protobuf_c_message_descriptor_get_field(type, BULK_FIELD);
 
-    if (field == NULL || field->type != PROTOBUF_C_TYPE_BYTES ||
+    if (field == nullptr || field->type != PROTOBUF_C_TYPE_BYTES ||
         field->label == PROTOBUF_C_LABEL_REPEATED ||
-        field->default_value != NULL ||
+        field->default_value != nullptr ||
         (field->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) != 0) {
-        return NULL;
+        return nullptr;
     }
     return field;
 }
@@ -220,7 +220,7 @@ static int flatten_payload(struct rpc_message *message, size_t offset)
     size_t total = bytes->data.raw.slice_buffer.length;
 
     message->flat = malloc(total);
-    if (message->flat == NULL) {
+    if (message->flat == nullptr) {
         return -ENOMEM;
     }
     (void)gather(bytes, message->flat, total);
@@ -241,7 +241,7 @@ static int point_at_slices(struct rpc_message *message, size_t offset)
     }
     if (n > RPC_MESSAGE_IOV_INLINE) {
         message->iov = malloc(n * sizeof *message->iov);
-        if (message->iov == NULL) {
+        if (message->iov == nullptr) {
             message->iov = message->iov_inline;
             return -ENOMEM;
         }
@@ -280,8 +280,9 @@ static int try_split(const ProtobufCMessageDescriptor *type,
     if (!*ret_split) {
         return 0;
     }
-    message->header = protobuf_c_message_unpack(type, NULL, header_size, data);
-    if (message->header == NULL) {
+    message->header =
+        protobuf_c_message_unpack(type, nullptr, header_size, data);
+    if (message->header == nullptr) {
         return -EBADMSG;
     }
     return point_at_slices(message, offset);
@@ -309,11 +310,11 @@ static int unpack_flat(const ProtobufCMessageDescriptor *type,
 {
     const ProtobufCFieldDescriptor *field = bulk_field(type);
 
-    message->header = protobuf_c_message_unpack(type, NULL, size, data);
-    if (message->header == NULL) {
+    message->header = protobuf_c_message_unpack(type, nullptr, size, data);
+    if (message->header == nullptr) {
         return -EBADMSG;
     }
-    if (field != NULL) {
+    if (field != nullptr) {
         detach_bulk(field, message);
     }
     return 0;
@@ -326,7 +327,7 @@ static int unpack_gathered(const ProtobufCMessageDescriptor *type,
     uint8_t *data = malloc(total);
     int rc;
 
-    if (data == NULL) {
+    if (data == nullptr) {
         return -ENOMEM;
     }
     (void)gather(message->bytes, data, total);
@@ -340,7 +341,7 @@ static int unpack(const ProtobufCMessageDescriptor *type,
 {
     const grpc_byte_buffer *bytes = message->bytes;
     size_t total = bytes->data.raw.slice_buffer.length;
-    bool has_bulk = bulk_field(type) != NULL;
+    bool has_bulk = bulk_field(type) != nullptr;
     bool is_split = false;
     uint8_t start[GATHER_SIZE];
     struct iovec first = { start, 0 };
@@ -374,9 +375,9 @@ static int unpack(const ProtobufCMessageDescriptor *type,
 
 static void release_bytes(struct rpc_message *message)
 {
-    if (message->bytes != NULL) {
+    if (message->bytes != nullptr) {
         grpc_byte_buffer_destroy(message->bytes);
-        message->bytes = NULL;
+        message->bytes = nullptr;
     }
 }
 
@@ -386,13 +387,13 @@ int rpc_message_unpack(const ProtobufCMessageDescriptor *type,
 {
     int rc = -EBADMSG;
 
-    message->header = NULL;
+    message->header = nullptr;
     message->payload_size = 0;
-    message->iov = NULL;
+    message->iov = nullptr;
     message->n_iov = 0;
     message->bytes = bytes;
-    message->flat = NULL;
-    if (bytes != NULL && bytes->type == GRPC_BB_RAW &&
+    message->flat = nullptr;
+    if (bytes != nullptr && bytes->type == GRPC_BB_RAW &&
         bytes->data.raw.compression == GRPC_COMPRESS_NONE) {
         rc = unpack(type, message);
     }
@@ -400,7 +401,7 @@ int rpc_message_unpack(const ProtobufCMessageDescriptor *type,
         rpc_message_close(message);
         return rc;
     }
-    if (message->payload_size == 0 || message->flat != NULL) {
+    if (message->payload_size == 0 || message->flat != nullptr) {
         release_bytes(message);
     }
     return 0;
@@ -418,17 +419,17 @@ void rpc_message_copy_payload(const struct rpc_message *message, void *target)
 
 void rpc_message_close(struct rpc_message *message)
 {
-    if (message->header != NULL) {
-        protobuf_c_message_free_unpacked(message->header, NULL);
-        message->header = NULL;
+    if (message->header != nullptr) {
+        protobuf_c_message_free_unpacked(message->header, nullptr);
+        message->header = nullptr;
     }
     if (message->iov != message->iov_inline) {
         free(message->iov);
     }
-    message->iov = NULL;
+    message->iov = nullptr;
     message->n_iov = 0;
     message->payload_size = 0;
     free(message->flat);
-    message->flat = NULL;
+    message->flat = nullptr;
     release_bytes(message);
 }

@@ -11,7 +11,7 @@ const char *rpc_metrics_name(const char *path)
 {
     const char *slash = strrchr(path, '/');
 
-    return slash != NULL ? slash + 1 : path;
+    return slash != nullptr ? slash + 1 : path;
 }
 
 int rpc_metrics_error(const ProtobufCMessage *reply)

@@ -43,12 +43,12 @@ int rpc_peer_new(struct rpc_timers *timers,
         return rc;
     }
     peer = calloc(1, sizeof *peer);
-    if (peer == NULL) {
+    if (peer == nullptr) {
         return -ENOMEM;
     }
     peer->node = node;
     peer->address = strdup(address);
-    if (peer->address == NULL) {
+    if (peer->address == nullptr) {
         free(peer);
         return -ENOMEM;
     }
@@ -159,7 +159,7 @@ void rpc_peer_suspect(struct rpc_peer *peer, unsigned symptoms)
         __atomic_fetch_or(&peer->symptoms, symptoms, __ATOMIC_SEQ_CST);
     struct rpc_timer *watch = __atomic_load_n(&peer->watch, __ATOMIC_SEQ_CST);
 
-    if (watch != NULL && (symptoms & ~old) != 0) {
+    if (watch != nullptr && (symptoms & ~old) != 0) {
         rpc_timer_advance(watch, 0);
     }
 }

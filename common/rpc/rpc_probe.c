@@ -34,7 +34,7 @@ static void unref(struct rpc_probe *probe)
     grpc_metadata_array_destroy(&probe->initial_metadata);
     grpc_metadata_array_destroy(&probe->trailing_metadata);
     grpc_slice_unref(probe->details);
-    if (probe->received != NULL) {
+    if (probe->received != nullptr) {
         grpc_byte_buffer_destroy(probe->received);
     }
     grpc_call_unref(probe->call);
@@ -70,7 +70,7 @@ static void start_batch(struct rpc_probe *probe)
     ops[4].op = GRPC_OP_RECV_MESSAGE;
     ops[4].data.recv_message.recv_message = &probe->received;
     error = grpc_call_start_batch(probe->call, ops, sizeof ops / sizeof *ops,
-                                  &probe->event, NULL);
+                                  &probe->event, nullptr);
     assert(error == GRPC_CALL_OK);
     (void)error;
 }
@@ -82,9 +82,9 @@ struct rpc_probe *rpc_probe_start(grpc_channel *channel,
 {
     struct rpc_probe *probe = calloc(1, sizeof *probe);
 
-    if (probe == NULL) {
+    if (probe == nullptr) {
         rpc_dialer_free(own);
-        return NULL;
+        return nullptr;
     }
     probe->event.run = on_finished;
     probe->n_refs = 2;
@@ -113,7 +113,7 @@ void rpc_probe_get_reply(const struct rpc_probe *probe,
 
     assert(probe->rc != -EINPROGRESS);
     *ret_reply = (struct rpc_probe_reply){ .status = probe->status };
-    if (probe->status != GRPC_STATUS_OK || probe->received == NULL ||
+    if (probe->status != GRPC_STATUS_OK || probe->received == nullptr ||
         grpc_byte_buffer_reader_init(&reader, probe->received) == 0) {
         return;
     }
@@ -129,8 +129,8 @@ void rpc_probe_get_reply(const struct rpc_probe *probe,
 
 void rpc_probe_free(struct rpc_probe *probe)
 {
-    if (probe != NULL) {
-        (void)grpc_call_cancel(probe->call, NULL);
+    if (probe != nullptr) {
+        (void)grpc_call_cancel(probe->call, nullptr);
         unref(probe);
     }
 }

@@ -35,14 +35,15 @@ int rpc_queue_new_on(struct rpc_client *client,
 {
     struct rpc_queue *queue = calloc(1, sizeof *queue);
 
-    if (queue == NULL) {
+    if (queue == nullptr) {
         return -ENOMEM;
     }
     queue->client = client;
-    queue->is_shared = cq != NULL;
-    queue->cq = cq != NULL ? cq : grpc_completion_queue_create_for_next(NULL);
-    (void)pthread_mutex_init(&queue->lock, NULL);
-    (void)pthread_cond_init(&queue->idle, NULL);
+    queue->is_shared = cq != nullptr;
+    queue->cq =
+        cq != nullptr ? cq : grpc_completion_queue_create_for_next(nullptr);
+    (void)pthread_mutex_init(&queue->lock, nullptr);
+    (void)pthread_cond_init(&queue->idle, nullptr);
     queue->unstarted_end = &queue->unstarted;
     rpc_client_add_queue(client);
     *ret_queue = queue;
@@ -51,7 +52,7 @@ int rpc_queue_new_on(struct rpc_client *client,
 
 int rpc_queue_new(struct rpc_client *client, struct rpc_queue **ret_queue)
 {
-    return rpc_queue_new_on(client, NULL, ret_queue);
+    return rpc_queue_new_on(client, nullptr, ret_queue);
 }
 
 static void cancel_all(struct rpc_queue *queue)
@@ -77,7 +78,7 @@ static void drain_shared(struct rpc_queue *queue)
 static void drain_own(struct rpc_queue *queue)
 {
     /* A callback may start further calls, which are cancelled in turn. */
-    while (!LIST_EMPTY(&queue->in_flight) || queue->unstarted != NULL) {
+    while (!LIST_EMPTY(&queue->in_flight) || queue->unstarted != nullptr) {
         cancel_all(queue);
         (void)rpc_queue_wait(queue, INT64_MAX);
     }
@@ -86,7 +87,7 @@ static void drain_own(struct rpc_queue *queue)
 
 void rpc_queue_free(struct rpc_queue *queue)
 {
-    if (queue == NULL) {
+    if (queue == nullptr) {
         return;
     }
     if (queue->is_shared) {
@@ -124,7 +125,7 @@ static struct rpc_call_impl *poll_grpc(struct rpc_queue *queue,
     event = rpc_timers_next_event(rpc_client_timers(queue->client), queue->cq,
                                   deadline_ms);
     rpc_client_end_wait(queue->client);
-    return event.type == GRPC_OP_COMPLETE ? event.tag : NULL;
+    return event.type == GRPC_OP_COMPLETE ? event.tag : nullptr;
 }
 
 /* Continue a call whose wire is ready. Returns whether it has its reply. */
@@ -210,10 +211,10 @@ static struct rpc_call_impl *poll_express(struct rpc_queue *queue,
         if (has_reply || express_wire_fault(wire) != EXPRESS_SOUND) {
             memmove(&queue->express[i], &queue->express[i + 1],
                     (--queue->n_express - i) * sizeof(struct rpc_call_impl *));
-            return has_reply || leave_wire(impl) ? impl : NULL;
+            return has_reply || leave_wire(impl) ? impl : nullptr;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Either kind of call can be slow, so neither kind may shut out the other. */
@@ -223,35 +224,36 @@ static struct rpc_call_impl *poll_both(struct rpc_queue *queue,
     int64_t turn_end_ms = clock_mono_ms() + TURN_MS;
     struct rpc_call_impl *impl = poll_grpc(queue, 0);
 
-    if (impl == NULL) {
+    if (impl == nullptr) {
         impl = poll_express(queue, 0);
     }
-    return impl != NULL ? impl
-                        : poll_grpc(queue, MIN(deadline_ms, turn_end_ms));
+    return impl != nullptr ? impl
+                           : poll_grpc(queue, MIN(deadline_ms, turn_end_ms));
 }
 
 int rpc_queue_wait(struct rpc_queue *queue, int64_t deadline_ms)
 {
     struct rpc_call *call = queue->unstarted;
-    struct rpc_call_impl *impl = NULL;
+    struct rpc_call_impl *impl = nullptr;
 
-    if (call != NULL) {
+    if (call != nullptr) {
         queue->unstarted = call->next;
-        if (queue->unstarted == NULL) {
+        if (queue->unstarted == nullptr) {
             queue->unstarted_end = &queue->unstarted;
         }
         rpc_call_run_done(call);
         return 0;
     }
-    for (bool is_last = false; impl == NULL && !is_last;) {
+    for (bool is_last = false; impl == nullptr && !is_last;) {
         is_last = queue->n_express == 0;
         impl = is_last ? poll_grpc(queue, deadline_ms)
                : queue->n_express == queue->n_in_flight
                    ? poll_express(queue, deadline_ms)
                    : poll_both(queue, deadline_ms);
-        is_last = is_last || (impl == NULL && clock_mono_ms() >= deadline_ms);
+        is_last =
+            is_last || (impl == nullptr && clock_mono_ms() >= deadline_ms);
     }
-    if (impl == NULL) {
+    if (impl == nullptr) {
         return -ETIMEDOUT;
     }
     rpc_call_finish(impl);
@@ -264,7 +266,7 @@ int rpc_call_sync(struct rpc_client *client,
 {
     struct rpc_queue *queue = rpc_client_thread_queue(client);
 
-    if (queue == NULL) {
+    if (queue == nullptr) {
         call->rc = -ENOMEM;
         rpc_call_run_done(call);
         return call->rc;

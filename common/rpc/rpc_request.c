@@ -88,7 +88,7 @@ struct rpc_request {
 
 static bool is_raw(const struct rpc_binding *binding)
 {
-    return binding != NULL && binding->method->request_type == NULL;
+    return binding != nullptr && binding->method->request_type == nullptr;
 }
 
 /* ---------------------------------------------------------------- requests */
@@ -99,14 +99,14 @@ static struct rpc_request *take_request(struct request_lane *lane)
 {
     struct rpc_request *request = lane->recycled;
 
-    if (request != NULL) {
+    if (request != nullptr) {
         lane->recycled = request->next;
         return request;
     }
     request =
         calloc(1, sizeof *request +
                       (is_raw(lane->binding) ? sizeof *request->envelope : 0));
-    if (request != NULL) {
+    if (request != nullptr) {
         request->event.run = run_event;
         request->lane = lane;
     }
@@ -126,15 +126,15 @@ static int arm_one(struct request_lane *lane)
     struct rpc_request *request = take_request(lane);
     grpc_call_error error;
 
-    if (request == NULL) {
+    if (request == nullptr) {
         return -ENOMEM;
     }
     request->state = REQUEST_ARMED;
-    request->call = NULL;
-    request->received = NULL;
-    request->sent = NULL;
+    request->call = nullptr;
+    request->received = nullptr;
+    request->sent = nullptr;
     grpc_metadata_array_init(&request->metadata);
-    if (lane->binding != NULL) {
+    if (lane->binding != nullptr) {
         error = grpc_server_request_registered_call(
             lane->grpc, lane->handle, &request->call, &request->deadline,
             &request->metadata, &request->received, lane->replies->cq, lane->cq,
@@ -156,14 +156,14 @@ static bool may_wait(const struct rpc_binding *binding)
     return is_raw(binding)
                ? strcmp(binding->method->path, RPC_DELIVER_METHOD) == 0
                : protobuf_c_message_descriptor_get_field_by_name(
-                     binding->method->request_type, "wait_ms") != NULL;
+                     binding->method->request_type, "wait_ms") != nullptr;
 }
 
 static bool has_room(const struct request_lane *lane)
 {
     size_t n = lane->n_serving + lane->n_armed;
 
-    return n < SERVING_MAX || (n < WAITING_MAX && lane->binding != NULL &&
+    return n < SERVING_MAX || (n < WAITING_MAX && lane->binding != nullptr &&
                                may_wait(lane->binding));
 }
 
@@ -185,7 +185,7 @@ void rpc_request_free_recycled(struct request_lane *lane)
 {
     struct rpc_request *request;
 
-    while ((request = lane->recycled) != NULL) {
+    while ((request = lane->recycled) != nullptr) {
         lane->recycled = request->next;
         free(request);
     }
@@ -195,7 +195,7 @@ void rpc_request_free_recycled(struct request_lane *lane)
 
 static void count_call(const struct rpc_request *request, int error)
 {
-    if (request->lane->calls != NULL && !request->is_probe) {
+    if (request->lane->calls != nullptr && !request->is_probe) {
         metric_calls_add(request->lane->calls, error,
                          clock_mono_ns() - request->arrived_ns);
     }
@@ -208,7 +208,7 @@ static void reply_express(struct rpc_request *request,
     struct express_connection *connection = request->express;
     const struct express_frame reply = { status, text, request->sent };
 
-    if (request->received != NULL) {
+    if (request->received != nullptr) {
         grpc_byte_buffer_destroy(request->received);
     }
     free(request);
@@ -227,22 +227,22 @@ static void start_reply(struct rpc_request *request,
 
     assert(request->state == REQUEST_SERVING);
     rpc_message_close(&request->message);
-    if (request->express != NULL) {
+    if (request->express != nullptr) {
         reply_express(request, status, text);
         return;
     }
     request->state = REQUEST_REPLIED;
-    request->text =
-        text != NULL ? grpc_slice_from_copied_string(text) : grpc_empty_slice();
+    request->text = text != nullptr ? grpc_slice_from_copied_string(text)
+                                    : grpc_empty_slice();
     memset(ops, 0, sizeof ops);
     ops[n++].op = GRPC_OP_SEND_INITIAL_METADATA;
-    if (request->sent != NULL) {
+    if (request->sent != nullptr) {
         ops[n].op = GRPC_OP_SEND_MESSAGE;
         ops[n++].data.send_message.send_message = request->sent;
     }
     ops[n].op = GRPC_OP_SEND_STATUS_FROM_SERVER;
     ops[n].data.send_status_from_server.status = status;
-    if (text != NULL) {
+    if (text != nullptr) {
         ops[n].data.send_status_from_server.status_details = &request->text;
     }
     n++;
@@ -250,7 +250,8 @@ static void start_reply(struct rpc_request *request,
     ops[n++].data.recv_close_on_server.cancelled = &request->was_cancelled;
     (void)__atomic_add_fetch(&request->lane->replies->n_pending, 1,
                              __ATOMIC_RELAXED);
-    error = grpc_call_start_batch(request->call, ops, n, &request->event, NULL);
+    error =
+        grpc_call_start_batch(request->call, ops, n, &request->event, nullptr);
     assert(error == GRPC_CALL_OK);
     (void)error;
 }
@@ -266,9 +267,9 @@ void rpc_reply(struct rpc_request *request,
 
     count_call(request, rc == 0 ? rpc_metrics_error(reply) : rc);
     if (rc == 0) {
-        start_reply(request, GRPC_STATUS_OK, NULL);
+        start_reply(request, GRPC_STATUS_OK, nullptr);
     } else {
-        request->sent = NULL;
+        request->sent = nullptr;
         start_reply(request, GRPC_STATUS_RESOURCE_EXHAUSTED,
                     "the reply is too large");
     }
@@ -314,11 +315,11 @@ const ProtobufCMessage *rpc_request_message(const struct rpc_request *request)
 int rpc_request_caller(const struct rpc_request *request,
                        struct rpc_caller *ret_caller)
 {
-    if (request->express != NULL) {
-        return rpc_caller_find(NULL, &request->express->caller, ret_caller);
+    if (request->express != nullptr) {
+        return rpc_caller_find(nullptr, &request->express->caller, ret_caller);
     }
     if (request->binding == request->lane->binding || request->is_probe) {
-        return rpc_caller_find(request->call, NULL, ret_caller);
+        return rpc_caller_find(request->call, nullptr, ret_caller);
     }
     *ret_caller =
         (struct rpc_caller){ .call = request->call,
@@ -377,7 +378,7 @@ static void serve(struct rpc_request *request)
     struct errmsg why;
     int rc;
 
-    if (binding == NULL) {
+    if (binding == nullptr) {
         rpc_reject(request, -ENOSYS, "no such method");
         return;
     }
@@ -386,13 +387,13 @@ static void serve(struct rpc_request *request)
         rpc_reject(request, rc, why.text);
         return;
     }
-    if (received == NULL && !is_raw(binding)) {
+    if (received == nullptr && !is_raw(binding)) {
         /* The client cancelled before its message was complete. */
         count_call(request, -ECANCELED);
-        start_reply(request, GRPC_STATUS_CANCELLED, NULL);
+        start_reply(request, GRPC_STATUS_CANCELLED, nullptr);
         return;
     }
-    if (received != NULL &&
+    if (received != nullptr &&
         grpc_byte_buffer_length(received) > RPC_MESSAGE_SIZE_MAX) {
         /* gRPC's own limit is that of streams. */
         count_call(request, -EMSGSIZE);
@@ -401,7 +402,7 @@ static void serve(struct rpc_request *request)
         return;
     }
     if (!is_raw(binding)) {
-        request->received = NULL;
+        request->received = nullptr;
         rc = rpc_message_unpack(binding->method->request_type, received,
                                 &request->message);
     }
@@ -422,11 +423,11 @@ void rpc_request_serve_express(struct request_lane *lane,
     struct rpc_request *request = malloc(sizeof *request);
 
     assert(!is_raw(lane->binding));
-    if (request == NULL) {
+    if (request == nullptr) {
         grpc_byte_buffer_destroy(message);
         express_connection_reply(
             connection, &(struct express_frame){ refusal_status(-ENOMEM),
-                                                 "out of memory", NULL });
+                                                 "out of memory", nullptr });
         return;
     }
     *request = (struct rpc_request){ .lane = lane,
@@ -457,7 +458,7 @@ static void handle_ticket(struct rpc_request *request, void *context)
     explicit_bzero(&ticket, sizeof ticket);
     request->sent = grpc_raw_byte_buffer_create(&slice, 1);
     grpc_slice_unref(slice);
-    start_reply(request, GRPC_STATUS_OK, NULL);
+    start_reply(request, GRPC_STATUS_OK, nullptr);
 }
 
 /* Every server takes probes and issues tickets, without registering either. */
@@ -465,13 +466,14 @@ static void bind_unknown(struct rpc_request *request)
 {
     static const struct rpc_method method = { .path = EXPRESS_TICKET_METHOD,
                                               .callers = RPC_FOR_MOUNTS };
-    static const struct rpc_binding tickets = { &method, handle_ticket, NULL };
+    static const struct rpc_binding tickets = { &method, handle_ticket,
+                                                nullptr };
 
     if (grpc_slice_str_cmp(request->details.method, method.path) == 0) {
         request->binding = &tickets;
     }
     request->is_probe =
-        request->binding != NULL ||
+        request->binding != nullptr ||
         grpc_slice_str_cmp(request->details.method, RPC_PROBE_METHOD) == 0;
 }
 
@@ -479,20 +481,20 @@ static void bind_unknown(struct rpc_request *request)
 static void release_arrival(struct rpc_request *request)
 {
     grpc_metadata_array_destroy(&request->metadata);
-    if (request->lane->binding == NULL) {
+    if (request->lane->binding == nullptr) {
         grpc_call_details_destroy(&request->details);
     }
 }
 
 static void release_call(struct rpc_request *request)
 {
-    if (request->received != NULL) {
+    if (request->received != nullptr) {
         grpc_byte_buffer_destroy(request->received);
-        request->received = NULL;
+        request->received = nullptr;
     }
-    if (request->call != NULL) {
+    if (request->call != nullptr) {
         grpc_call_unref(request->call);
-        request->call = NULL;
+        request->call = nullptr;
     }
 }
 
@@ -527,7 +529,7 @@ static void on_arrival(struct rpc_request *request, bool is_ok)
     lane->n_serving++;
     (void)rpc_request_arm(lane);
     request->binding = lane->binding;
-    if (lane->binding == NULL) {
+    if (lane->binding == nullptr) {
         bind_unknown(request);
     } else if (is_raw(lane->binding)) {
         copy_header(request);
@@ -543,9 +545,9 @@ static void on_replied(struct rpc_request *request)
     struct request_lane *lane = request->lane;
 
     grpc_slice_unref(request->text);
-    if (request->sent != NULL) {
+    if (request->sent != nullptr) {
         grpc_byte_buffer_destroy(request->sent);
-        request->sent = NULL;
+        request->sent = nullptr;
     }
     release_call(request);
     put_request(request);
@@ -571,14 +573,15 @@ void reply_queue_init(struct reply_queue *replies)
 
     replies->n_pending = 0;
     replies->cq = grpc_completion_queue_create(
-        grpc_completion_queue_factory_lookup(&attributes), &attributes, NULL);
+        grpc_completion_queue_factory_lookup(&attributes), &attributes,
+        nullptr);
 }
 
 void reply_queue_collect(struct reply_queue *replies)
 {
     while (__atomic_load_n(&replies->n_pending, __ATOMIC_RELAXED) > 0) {
         grpc_event event = grpc_completion_queue_next(
-            replies->cq, gpr_inf_past(GPR_CLOCK_MONOTONIC), NULL);
+            replies->cq, gpr_inf_past(GPR_CLOCK_MONOTONIC), nullptr);
 
         if (event.type != GRPC_OP_COMPLETE) {
             return;
@@ -590,7 +593,7 @@ void reply_queue_collect(struct reply_queue *replies)
 
 void reply_queue_close(struct reply_queue *replies)
 {
-    if (replies->cq != NULL) {
+    if (replies->cq != nullptr) {
         rpc_cq_free(replies->cq);
     }
 }
@@ -607,7 +610,7 @@ grpc_byte_buffer *rpc_request_take_raw(struct rpc_request *request)
 {
     grpc_byte_buffer *received = request->received;
 
-    request->received = NULL;
+    request->received = nullptr;
     return received;
 }
 
@@ -647,6 +650,6 @@ void rpc_request_serve_for(struct rpc_request *request,
     (void)snprintf(envelope->role, sizeof envelope->role, "%s", role);
     (void)snprintf(envelope->address, sizeof envelope->address, "%s", address);
     (void)snprintf(envelope->serial, sizeof envelope->serial, "%s", serial);
-    request->binding = is_raw(found) ? NULL : found;
+    request->binding = is_raw(found) ? nullptr : found;
     serve(request);
 }

@@ -122,7 +122,7 @@ void rpc_server_end_arming(struct rpc_server *server)
 static bool is_guarded(const struct rpc_server *server)
 {
     return rpc_server_identity_is_secure(server->server_identity) &&
-           server->guard.admit != NULL;
+           server->guard.admit != nullptr;
 }
 
 /* `caller` is NULL if it has no role. */
@@ -131,7 +131,7 @@ static int admit(const struct rpc_server *server,
                  const struct rpc_method *method,
                  struct errmsg *why)
 {
-    if (caller == NULL) {
+    if (caller == nullptr) {
         errmsg_set(why, "the client certificate has no Gabion role");
         return -EACCES;
     }
@@ -152,9 +152,9 @@ int rpc_server_authorize_stream(const struct rpc_server *server,
         return 0;
     }
     *until_ms = now_ms + AUTHORIZED_MS;
-    return admit(server,
-                 rpc_caller_find(call, record, &caller) == 0 ? &caller : NULL,
-                 method, &why);
+    return admit(
+        server, rpc_caller_find(call, record, &caller) == 0 ? &caller : nullptr,
+        method, &why);
 }
 
 int rpc_server_authorize_request(const struct rpc_server *server,
@@ -167,7 +167,7 @@ int rpc_server_authorize_request(const struct rpc_server *server,
         return 0;
     }
     return admit(server,
-                 rpc_request_caller(request, &caller) == 0 ? &caller : NULL,
+                 rpc_request_caller(request, &caller) == 0 ? &caller : nullptr,
                  rpc_request_method(request), why);
 }
 
@@ -180,7 +180,7 @@ const struct rpc_binding *rpc_server_find_binding(
             return &server->bindings[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 const struct rpc_stream_binding *rpc_server_find_stream(
@@ -194,7 +194,7 @@ struct request_lane *rpc_server_find_lane(const struct rpc_server *server,
                                           const char *path)
 {
     const struct rpc_binding *found = rpc_server_find_binding(server, path);
-    size_t i = found != NULL && found->method->request_type != NULL
+    size_t i = found != nullptr && found->method->request_type != nullptr
                    ? (size_t)(found - server->bindings)
                    : server->n_bindings;
 
@@ -243,8 +243,8 @@ static gpr_timespec next_collection(const struct poller *poller)
 /* Handle one event, if there is one in time; false when the queue has ended. */
 static bool poll_once(struct poller *poller)
 {
-    grpc_event event =
-        grpc_completion_queue_next(poller->cq, next_collection(poller), NULL);
+    grpc_event event = grpc_completion_queue_next(
+        poller->cq, next_collection(poller), nullptr);
     struct rpc_event *tag = event.tag;
 
     if (event.type == GRPC_QUEUE_SHUTDOWN) {
@@ -253,7 +253,7 @@ static bool poll_once(struct poller *poller)
     if (event.type == GRPC_OP_COMPLETE) {
         tag->run(tag, event.success != 0);
     } else if (poller->server->is_stopping) {
-        (void)poll(NULL, 0, COLLECT_SOON_MS);
+        (void)poll(nullptr, 0, COLLECT_SOON_MS);
     }
     reply_queue_collect(&poller->replies);
     return true;
@@ -263,7 +263,7 @@ static void *poll_queue(void *context)
 {
     while (poll_once(context)) {
     }
-    return NULL;
+    return nullptr;
 }
 
 /* -------------------------------------------------------------- life cycle */
@@ -305,11 +305,11 @@ static int bind_port(struct rpc_server *server,
 static int init_poller(struct rpc_server *server, struct poller *poller)
 {
     poller->server = server;
-    poller->cq = grpc_completion_queue_create_for_next(NULL);
-    grpc_server_register_completion_queue(server->grpc, poller->cq, NULL);
+    poller->cq = grpc_completion_queue_create_for_next(nullptr);
+    grpc_server_register_completion_queue(server->grpc, poller->cq, nullptr);
     reply_queue_init(&poller->replies);
     poller->lanes = calloc(server->n_bindings + 1, sizeof *poller->lanes);
-    if (poller->lanes == NULL) {
+    if (poller->lanes == nullptr) {
         return -ENOMEM;
     }
     poller->n_lanes = server->n_bindings + 1;
@@ -331,7 +331,7 @@ static void init_lanes(struct rpc_server *server, size_t i, void *handle)
             .grpc = server->grpc,
             .cq = server->pollers[p].cq,
             .replies = &server->pollers[p].replies,
-            .binding = is_known ? &server->bindings[i] : NULL,
+            .binding = is_known ? &server->bindings[i] : nullptr,
             .handle = handle,
             .calls = calls,
             .malformed_limit = &server->malformed_limit,
@@ -345,15 +345,15 @@ static int register_methods(struct rpc_server *server)
 {
     for (size_t i = 0; i < server->n_bindings; i++) {
         void *handle = grpc_server_register_method(
-            server->grpc, server->bindings[i].method->path, NULL,
+            server->grpc, server->bindings[i].method->path, nullptr,
             GRPC_SRM_PAYLOAD_READ_INITIAL_BYTE_BUFFER, 0);
 
-        if (handle == NULL) {
+        if (handle == nullptr) {
             return -EINVAL;
         }
         init_lanes(server, i, handle);
     }
-    init_lanes(server, server->n_bindings, NULL);
+    init_lanes(server, server->n_bindings, nullptr);
     return 0;
 }
 
@@ -372,7 +372,7 @@ static int copy_bindings(struct rpc_server *server,
                          size_t n_bindings)
 {
     server->bindings = calloc(n_bindings + 1, sizeof *bindings);
-    if (server->bindings == NULL) {
+    if (server->bindings == nullptr) {
         return -ENOMEM;
     }
     for (size_t i = 0; i < n_bindings; i++) {
@@ -386,20 +386,20 @@ static struct rpc_server *alloc_server(unsigned n_pollers)
 {
     struct rpc_server *server = calloc(1, sizeof *server);
 
-    if (server == NULL) {
-        return NULL;
+    if (server == nullptr) {
+        return nullptr;
     }
     server->pollers = calloc(n_pollers, sizeof *server->pollers);
-    if (server->pollers == NULL) {
+    if (server->pollers == nullptr) {
         free(server);
-        return NULL;
+        return nullptr;
     }
     server->n_pollers = n_pollers;
-    (void)pthread_mutex_init(&server->lock, NULL);
+    (void)pthread_mutex_init(&server->lock, nullptr);
     clock_cond_init(&server->idle);
     server->shut_down.run = on_shut_down;
     rpc_grpc_ref();
-    server->grpc = grpc_server_create(&rpc_args_server, NULL);
+    server->grpc = grpc_server_create(&rpc_args_server, nullptr);
     return server;
 }
 
@@ -421,12 +421,12 @@ int rpc_server_new(const struct rpc_guard *guard,
         return -EINVAL;
     }
     server = alloc_server(n_pollers);
-    if (server == NULL) {
+    if (server == nullptr) {
         errmsg_set(msg, "cannot listen on %s: out of memory", listen);
         return -ENOMEM;
     }
     server->guard = *guard;
-    rc = rpc_server_identity_new(guard->identity, guard->admit == NULL,
+    rc = rpc_server_identity_new(guard->identity, guard->admit == nullptr,
                                  &server->server_identity);
     if (rc == 0) {
         rc = rpc_server_streams_new(server, server->grpc, &server->streams);
@@ -464,8 +464,8 @@ int rpc_server_add_stream(struct rpc_server *server,
 
     assert(!server->is_started);
     handle = grpc_server_register_method(server->grpc, binding->method->path,
-                                         NULL, GRPC_SRM_PAYLOAD_NONE, 0);
-    if (handle == NULL) {
+                                         nullptr, GRPC_SRM_PAYLOAD_NONE, 0);
+    if (handle == nullptr) {
         return -EINVAL;
     }
     for (unsigned p = 0; rc == 0 && p < server->n_pollers; p++) {
@@ -498,7 +498,7 @@ int rpc_server_start(struct rpc_server *server)
     for (unsigned p = 0; rc == 0 && p < server->n_pollers; p++) {
         struct poller *poller = &server->pollers[p];
 
-        rc = -pthread_create(&poller->thread, NULL, poll_queue, poller);
+        rc = -pthread_create(&poller->thread, nullptr, poll_queue, poller);
         poller->is_running = rc == 0;
     }
     if (rc != 0) {
@@ -565,12 +565,12 @@ static void end_pollers(struct rpc_server *server)
     for (unsigned p = 0; p < server->n_pollers; p++) {
         struct poller *poller = &server->pollers[p];
 
-        if (poller->cq == NULL) {
+        if (poller->cq == nullptr) {
             continue;
         }
         grpc_completion_queue_shutdown(poller->cq);
         if (poller->is_running) {
-            (void)pthread_join(poller->thread, NULL);
+            (void)pthread_join(poller->thread, nullptr);
         } else {
             (void)poll_queue(poller);
         }
@@ -587,7 +587,7 @@ void rpc_server_stop(struct rpc_server *server, int64_t grace_ms)
     }
     server->is_stopping = true;
     while (server->n_arming > 0) {
-        (void)poll(NULL, 0, 1);
+        (void)poll(nullptr, 0, 1);
     }
     rpc_shutdown_begin(server->grpc, first->cq, &server->shut_down);
     rpc_server_streams_end(server->streams);
@@ -607,7 +607,7 @@ void rpc_server_stop(struct rpc_server *server, int64_t grace_ms)
 
 static void free_poller(struct poller *poller)
 {
-    if (poller->cq != NULL) {
+    if (poller->cq != nullptr) {
         grpc_completion_queue_destroy(poller->cq);
     }
     reply_queue_close(&poller->replies);
@@ -619,11 +619,11 @@ static void free_poller(struct poller *poller)
 
 void rpc_server_free(struct rpc_server *server)
 {
-    if (server == NULL) {
+    if (server == nullptr) {
         return;
     }
     assert(!server->is_started || server->is_closed);
-    if (server->pollers[0].cq != NULL) {
+    if (server->pollers[0].cq != nullptr) {
         rpc_server_stop(server, 0);
     }
     express_server_free(server->express);

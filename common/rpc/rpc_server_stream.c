@@ -99,7 +99,7 @@ static int arm_one(struct stream_lane *lane)
     struct server_stream *stream = calloc(1, sizeof *stream);
     grpc_call_error error;
 
-    if (stream == NULL) {
+    if (stream == nullptr) {
         return -ENOMEM;
     }
     stream->lane = lane;
@@ -110,7 +110,7 @@ static int arm_one(struct stream_lane *lane)
     grpc_metadata_array_init(&stream->metadata);
     error = grpc_server_request_registered_call(
         lane->streams->grpc, lane->handle, &stream->call, &stream->deadline,
-        &stream->metadata, NULL, lane->cq, lane->cq, &stream->arrival.event);
+        &stream->metadata, nullptr, lane->cq, lane->cq, &stream->arrival.event);
     assert(error == GRPC_CALL_OK);
     (void)error;
     lane->n_armed++;
@@ -139,7 +139,7 @@ static void start_batch(struct server_stream *stream,
                         struct stream_event *event)
 {
     grpc_call_error error =
-        grpc_call_start_batch(stream->call, ops, n, &event->event, NULL);
+        grpc_call_start_batch(stream->call, ops, n, &event->event, nullptr);
 
     assert(error == GRPC_CALL_OK);
     (void)error;
@@ -212,7 +212,7 @@ static int authorize(struct server_stream *stream)
     const struct stream_lane *lane = stream->lane;
 
     return rpc_server_authorize_stream(lane->streams->server, stream->call,
-                                       NULL, lane->binding.method,
+                                       nullptr, lane->binding.method,
                                        &stream->authorized_until_ms);
 }
 
@@ -246,7 +246,7 @@ static void on_arrival(struct rpc_event *event, bool is_ok)
     }
     if (!is_served) {
         /* Shutting down: not armed again. */
-        if (stream->call != NULL) {
+        if (stream->call != nullptr) {
             grpc_call_unref(stream->call);
         }
         free(stream);
@@ -324,8 +324,8 @@ static void on_received(struct rpc_event *event, bool is_ok)
     int rc;
 
     (void)is_ok;
-    stream->received = NULL;
-    if (frame == NULL) {
+    stream->received = nullptr;
+    if (frame == nullptr) {
         /* The client has ended the stream, or it broke. */
         end(stream, 0);
     } else {
@@ -367,12 +367,12 @@ int rpc_server_streams_new(struct rpc_server *server,
 {
     struct rpc_server_streams *streams = calloc(1, sizeof *streams);
 
-    if (streams == NULL) {
+    if (streams == nullptr) {
         return -ENOMEM;
     }
     streams->server = server;
     streams->grpc = grpc;
-    (void)pthread_mutex_init(&streams->lock, NULL);
+    (void)pthread_mutex_init(&streams->lock, nullptr);
     *ret_streams = streams;
     return 0;
 }
@@ -384,7 +384,7 @@ int rpc_server_streams_add(struct rpc_server_streams *streams,
 {
     struct stream_lane *lane = calloc(1, sizeof *lane);
 
-    if (lane == NULL) {
+    if (lane == nullptr) {
         return -ENOMEM;
     }
     lane->streams = streams;
@@ -402,17 +402,17 @@ const struct rpc_stream_binding *rpc_server_streams_find(
 {
     const struct stream_lane *lane = streams->lanes;
 
-    while (lane != NULL && strcmp(lane->binding.method->path, path) != 0) {
+    while (lane != nullptr && strcmp(lane->binding.method->path, path) != 0) {
         lane = lane->next;
     }
-    return lane != NULL ? &lane->binding : NULL;
+    return lane != nullptr ? &lane->binding : nullptr;
 }
 
 int rpc_server_streams_arm(struct rpc_server_streams *streams)
 {
     int rc = 0;
 
-    for (struct stream_lane *lane = streams->lanes; rc == 0 && lane != NULL;
+    for (struct stream_lane *lane = streams->lanes; rc == 0 && lane != nullptr;
          lane = lane->next) {
         rc = arm(lane);
     }
@@ -426,7 +426,7 @@ void rpc_server_streams_end(struct rpc_server_streams *streams)
     LOCK_GUARD(&streams->lock);
     streams->is_ending = true;
     LIST_FOREACH (stream, &streams->open, link) {
-        (void)grpc_call_cancel(stream->call, NULL);
+        (void)grpc_call_cancel(stream->call, nullptr);
     }
 }
 
@@ -434,10 +434,10 @@ void rpc_server_streams_free(struct rpc_server_streams *streams)
 {
     struct stream_lane *lane;
 
-    if (streams == NULL) {
+    if (streams == nullptr) {
         return;
     }
-    while ((lane = streams->lanes) != NULL) {
+    while ((lane = streams->lanes) != nullptr) {
         streams->lanes = lane->next;
         free(lane);
     }

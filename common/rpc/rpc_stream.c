@@ -150,7 +150,7 @@ static void start_batch(struct rpc_stream *stream,
                         struct stream_event *event)
 {
     grpc_call_error error =
-        grpc_call_start_batch(stream->exchange.call, ops, n, event, NULL);
+        grpc_call_start_batch(stream->exchange.call, ops, n, event, nullptr);
 
     assert(error == GRPC_CALL_OK);
     (void)error;
@@ -215,13 +215,13 @@ static int put_waiting(struct rpc_stream *stream, struct buf *frame)
 {
     struct waiting_frame *waiting = malloc(sizeof *waiting);
 
-    if (waiting == NULL) {
+    if (waiting == nullptr) {
         return -ENOMEM;
     }
-    if (stream->first == NULL && stream->streams->n_waiting++ == 0) {
+    if (stream->first == nullptr && stream->streams->n_waiting++ == 0) {
         (void)pthread_cond_broadcast(&stream->streams->wake);
     }
-    waiting->next = NULL;
+    waiting->next = nullptr;
     waiting->data = buf_ref(frame);
     *stream->last = waiting;
     stream->last = &waiting->next;
@@ -235,12 +235,12 @@ static struct buf *take_waiting(struct rpc_stream *stream)
     struct waiting_frame *waiting = stream->first;
     struct buf *frame;
 
-    if (waiting == NULL) {
-        return NULL;
+    if (waiting == nullptr) {
+        return nullptr;
     }
     frame = waiting->data;
     stream->first = waiting->next;
-    if (stream->first == NULL) {
+    if (stream->first == nullptr) {
         stream->last = &stream->first;
         stream->streams->n_waiting--;
     }
@@ -252,7 +252,7 @@ static void drop_waiting(struct rpc_stream *stream)
 {
     struct buf *frame;
 
-    while ((frame = take_waiting(stream)) != NULL) {
+    while ((frame = take_waiting(stream)) != nullptr) {
         stream->status.n_dropped++;
         stream->status.queued_bytes -= frame->size;
         buf_unref(frame);
@@ -340,7 +340,7 @@ static void continue_express(struct rpc_stream *stream, int rc)
 {
     while (rc == 0) {
         stream->status.queued_bytes -= stream->sent_size;
-        if (stream->first == NULL) {
+        if (stream->first == nullptr) {
             break;
         }
         rc = write_express(stream, take_waiting(stream));
@@ -397,7 +397,8 @@ static void note_damage(const struct rpc_stream *stream)
     char *details = strndup((const char *)GRPC_SLICE_START_PTR(stream->details),
                             GRPC_SLICE_LENGTH(stream->details));
 
-    if (details != NULL && rpc_texts_find_cause(details) == RPC_CAUSE_DAMAGE) {
+    if (details != nullptr &&
+        rpc_texts_find_cause(details) == RPC_CAUSE_DAMAGE) {
         rpc_peer_note_damage(stream->config.peer);
     }
     free(details);
@@ -407,7 +408,7 @@ static void note_damage(const struct rpc_stream *stream)
 static void release_connection(struct rpc_stream *stream)
 {
     assert(stream->is_ended &&
-           (stream->first == NULL || stream->state == STREAM_MOVING));
+           (stream->first == nullptr || stream->state == STREAM_MOVING));
     stream->code =
         rpc_link_end(link_of(stream), &stream->exchange, stream->code);
     if (stream->code == GRPC_STATUS_UNAVAILABLE) {
@@ -420,8 +421,8 @@ static void release_connection(struct rpc_stream *stream)
     grpc_metadata_array_destroy(&stream->initial_metadata);
     grpc_byte_buffer_destroy(stream->opening);
     grpc_call_unref(stream->exchange.call);
-    stream->exchange.call = NULL;
-    if (stream->express.wire != NULL) {
+    stream->exchange.call = nullptr;
+    if (stream->express.wire != nullptr) {
         open_express(stream);
     } else {
         start_pause(stream);
@@ -466,7 +467,7 @@ static void on_written(struct rpc_stream *stream, bool is_ok)
     struct buf *frame;
 
     grpc_byte_buffer_destroy(stream->sent);
-    stream->sent = NULL;
+    stream->sent = nullptr;
     stream->is_write_due = false;
     stream->status.queued_bytes -= stream->sent_size;
     if (!is_ok) {
@@ -474,7 +475,7 @@ static void on_written(struct rpc_stream *stream, bool is_ok)
         drop_waiting(stream);
     }
     frame = take_waiting(stream);
-    if (frame != NULL) {
+    if (frame != nullptr) {
         write_frame(stream, frame);
     }
     finish_batch(stream);
@@ -629,22 +630,22 @@ static void *run_streams(void *context)
         reconnect(streams);
     }
     (void)pthread_mutex_unlock(&streams->lock);
-    return NULL;
+    return nullptr;
 }
 
 int rpc_streams_new(struct rpc_client *client, struct rpc_streams **ret_streams)
 {
     struct rpc_streams *streams = calloc(1, sizeof *streams);
 
-    if (streams == NULL) {
+    if (streams == nullptr) {
         return -ENOMEM;
     }
     rpc_grpc_ref();
     streams->client = client;
-    streams->cq = grpc_completion_queue_create_for_next(NULL);
-    (void)pthread_mutex_init(&streams->lock, NULL);
-    (void)pthread_cond_init(&streams->wake, NULL);
-    if (pthread_create(&streams->thread, NULL, run_streams, streams) != 0) {
+    streams->cq = grpc_completion_queue_create_for_next(nullptr);
+    (void)pthread_mutex_init(&streams->lock, nullptr);
+    (void)pthread_cond_init(&streams->wake, nullptr);
+    if (pthread_create(&streams->thread, nullptr, run_streams, streams) != 0) {
         rpc_cq_free(streams->cq);
         rpc_grpc_unref();
         free(streams);
@@ -656,7 +657,7 @@ int rpc_streams_new(struct rpc_client *client, struct rpc_streams **ret_streams)
 
 void rpc_streams_free(struct rpc_streams *streams)
 {
-    if (streams == NULL) {
+    if (streams == nullptr) {
         return;
     }
     (void)pthread_mutex_lock(&streams->lock);
@@ -664,7 +665,7 @@ void rpc_streams_free(struct rpc_streams *streams)
     streams->is_stopping = true;
     (void)pthread_cond_broadcast(&streams->wake);
     (void)pthread_mutex_unlock(&streams->lock);
-    (void)pthread_join(streams->thread, NULL);
+    (void)pthread_join(streams->thread, nullptr);
     rpc_cq_free(streams->cq);
     (void)pthread_cond_destroy(&streams->wake);
     (void)pthread_mutex_destroy(&streams->lock);
@@ -680,7 +681,7 @@ int rpc_stream_open(struct rpc_streams *streams,
 {
     struct rpc_stream *stream = calloc(1, sizeof *stream);
 
-    if (stream == NULL) {
+    if (stream == nullptr) {
         return -ENOMEM;
     }
     stream->streams = streams;
@@ -707,7 +708,7 @@ void rpc_stream_close(struct rpc_stream *stream)
 {
     struct rpc_streams *streams;
 
-    if (stream == NULL) {
+    if (stream == nullptr) {
         return;
     }
     streams = stream->streams;
@@ -722,7 +723,7 @@ void rpc_stream_close(struct rpc_stream *stream)
         collect(streams, clock_mono_ms() + 2);
         (void)pthread_mutex_lock(&streams->lock);
     }
-    if (stream->express.wire != NULL) {
+    if (stream->express.wire != nullptr) {
         end_express(stream);
     }
     LIST_REMOVE(stream, link);

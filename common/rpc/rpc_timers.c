@@ -87,9 +87,8 @@ static void run_events(struct rpc_timers *timers, gpr_timespec deadline)
 {
     grpc_event event;
 
-    while (
-        (event = grpc_completion_queue_next(timers->cq, deadline, NULL)).type ==
-        GRPC_OP_COMPLETE) {
+    while ((event = grpc_completion_queue_next(timers->cq, deadline, nullptr))
+               .type == GRPC_OP_COMPLETE) {
         struct rpc_event *tag = event.tag;
 
         tag->run(tag, event.success != 0);
@@ -106,8 +105,8 @@ static int64_t run_timers(void *context)
     struct rpc_timer *rest;
 
     run_events(timers, gpr_inf_past(GPR_CLOCK_MONOTONIC));
-    rest = __atomic_exchange_n(&timers->first, NULL, __ATOMIC_SEQ_CST);
-    while (rest != NULL) {
+    rest = __atomic_exchange_n(&timers->first, nullptr, __ATOMIC_SEQ_CST);
+    while (rest != nullptr) {
         struct rpc_timer *timer = rest;
         int64_t due_ms;
 
@@ -135,7 +134,7 @@ static void interrupt(struct rpc_timers *timers, grpc_completion_queue *cq)
     grpc_call *call =
         rpc_grpc_call(timers->lame, cq, RPC_PROBE_METHOD, INT64_MAX);
 
-    (void)grpc_call_start_batch(call, NULL, 0, timers, NULL);
+    (void)grpc_call_start_batch(call, nullptr, 0, timers, nullptr);
     grpc_call_unref(call);
 }
 
@@ -169,7 +168,7 @@ static grpc_event next_event(const struct rpc_timers *timers,
                                     ? rpc_deadline(deadline_ms)
                                     : gpr_inf_past(GPR_CLOCK_MONOTONIC);
 
-        event = grpc_completion_queue_next(cq, deadline, NULL);
+        event = grpc_completion_queue_next(cq, deadline, nullptr);
     } while (event.type == GRPC_OP_COMPLETE && event.tag == timers);
     return event;
 }
@@ -203,11 +202,11 @@ int rpc_timers_new(struct rpc_timers **ret_timers)
     struct rpc_timers *timers = calloc(1, sizeof *timers);
     int rc;
 
-    if (timers == NULL) {
+    if (timers == nullptr) {
         return -ENOMEM;
     }
-    (void)pthread_mutex_init(&timers->lock, NULL);
-    timers->cq = grpc_completion_queue_create_for_next(NULL);
+    (void)pthread_mutex_init(&timers->lock, nullptr);
+    timers->cq = grpc_completion_queue_create_for_next(nullptr);
     timers->lame = grpc_lame_client_channel_create(
         "none", GRPC_STATUS_UNAVAILABLE, "no connection");
     timers->wait_timer.run = interrupt_overdue;
@@ -224,14 +223,14 @@ int rpc_timers_new(struct rpc_timers **ret_timers)
 
 void rpc_timers_stop(struct rpc_timers *timers)
 {
-    if (timers != NULL) {
+    if (timers != nullptr) {
         worker_stop(&timers->worker);
     }
 }
 
 void rpc_timers_free(struct rpc_timers *timers)
 {
-    if (timers == NULL) {
+    if (timers == nullptr) {
         return;
     }
     grpc_completion_queue_shutdown(timers->cq);

@@ -15,7 +15,7 @@ void progress_init(struct progress *progress, FILE *file)
 {
     *progress = (struct progress){
         .file = file,
-        .is_terminal = file != NULL && isatty(fileno(file)) == 1,
+        .is_terminal = file != nullptr && isatty(fileno(file)) == 1,
     };
     if (!progress->is_terminal) { /* short operations print nothing */
         progress->next_ms = clock_mono_ms() + LINE_MS;
@@ -68,7 +68,7 @@ void progress_show(struct progress *progress,
     int64_t now_ms = clock_mono_ms();
     double part = done >= total ? 1 : (double)done / (double)total;
 
-    if (progress->file == NULL || now_ms < progress->next_ms) {
+    if (progress->file == nullptr || now_ms < progress->next_ms) {
         return;
     }
     progress->next_ms = now_ms + (progress->is_terminal ? BAR_MS : LINE_MS);
@@ -82,7 +82,7 @@ void progress_show(struct progress *progress,
 
 void progress_clear(struct progress *progress)
 {
-    if (progress->file != NULL && progress->is_terminal) {
+    if (progress->file != nullptr && progress->is_terminal) {
         (void)fputs("\r\033[K", progress->file);
         (void)fflush(progress->file);
         progress->next_ms = 0;

@@ -11,8 +11,8 @@ static inline bool text_starts_with(const char *string, const char *prefix)
 /* Whether the string is one of `names`, which end with NULL. */
 static inline bool text_is_among(const char *string, const char *const *names)
 {
-    while (*names != NULL && strcmp(*names, string) != 0) {
+    while (*names != nullptr && strcmp(*names, string) != 0) {
         names++;
     }
-    return *names != NULL;
+    return *names != nullptr;
 }

@@ -8,7 +8,7 @@
 static bool is_plain(char c)
 {
     return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') ||
-           (c >= '0' && c <= '9') || strchr(":_.", c) != NULL;
+           (c >= '0' && c <= '9') || strchr(":_.", c) != nullptr;
 }
 
 int unit_name_of_path(const char *path,

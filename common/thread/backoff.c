@@ -12,7 +12,7 @@
 
 struct backoff backoff_until(int64_t deadline_ms, int64_t pause_ms)
 {
-    return (struct backoff){ deadline_ms, pause_ms, pause_ms, NULL };
+    return (struct backoff){ deadline_ms, pause_ms, pause_ms, nullptr };
 }
 
 int backoff_wait(struct backoff *backoff)
@@ -27,10 +27,10 @@ int backoff_wait(struct backoff *backoff)
     for (; left_ms > 0; left_ms -= STEP_MS) {
         const struct timespec step = { 0, MIN(left_ms, STEP_MS) * 1000000 };
 
-        if (backoff->is_interrupted != NULL && backoff->is_interrupted()) {
+        if (backoff->is_interrupted != nullptr && backoff->is_interrupted()) {
             return -EINTR;
         }
-        (void)nanosleep(&step, NULL);
+        (void)nanosleep(&step, nullptr);
     }
     return 0;
 }

@@ -37,7 +37,7 @@ static bool read_uptime(struct uptime *ret_uptime)
         (void)close(fd);
     }
     ret_uptime->total = strtod(text, &rest);
-    ret_uptime->idle = strtod(rest, NULL);
+    ret_uptime->idle = strtod(rest, nullptr);
     return n > 0;
 }
 

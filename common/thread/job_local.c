@@ -37,7 +37,7 @@ void job_local_close(struct job_local *local)
     struct job_value *next;
 
     (void)pthread_mutex_lock(&lock);
-    for (struct job_value *entry = LIST_FIRST(&local->values); entry != NULL;
+    for (struct job_value *entry = LIST_FIRST(&local->values); entry != nullptr;
          entry = next) {
         next = LIST_NEXT(entry, of_local);
         remove_locked(entry);
@@ -49,9 +49,9 @@ void job_local_close(struct job_local *local)
 void *job_local_get(const struct job_local *local)
 {
     const struct job_value *entry;
-    void *value = NULL;
+    void *value = nullptr;
 
-    if (adopted == NULL) {
+    if (adopted == nullptr) {
         return pthread_getspecific(local->key);
     }
     LOCK_GUARD(&lock);
@@ -65,11 +65,11 @@ int job_local_set(struct job_local *local, void *value)
 {
     struct job_value *entry;
 
-    if (adopted == NULL) {
+    if (adopted == nullptr) {
         return pthread_setspecific(local->key, value) == 0 ? 0 : -ENOMEM;
     }
     entry = malloc(sizeof *entry);
-    if (entry == NULL) {
+    if (entry == nullptr) {
         return -ENOMEM;
     }
     *entry = (struct job_value){ .local = local, .value = value };
@@ -87,25 +87,25 @@ void job_local_adopt(struct job_values *values)
 /* Returns false if no value is left. */
 static bool release_oldest(struct job_values *values)
 {
-    void (*release)(void *value) = NULL;
-    struct job_value *oldest = NULL;
+    void (*release)(void *value) = nullptr;
+    struct job_value *oldest = nullptr;
     struct job_value *entry;
-    void *value = NULL;
+    void *value = nullptr;
 
     (void)pthread_mutex_lock(&lock);
     LIST_FOREACH (entry, values, of_worker) {
         oldest = entry;
     }
-    if (oldest != NULL) {
+    if (oldest != nullptr) {
         release = oldest->local->release;
         value = oldest->value;
         remove_locked(oldest);
     }
     (void)pthread_mutex_unlock(&lock);
-    if (release != NULL) {
+    if (release != nullptr) {
         release(value);
     }
-    return release != NULL;
+    return release != nullptr;
 }
 
 void job_local_release_all(struct job_values *values)

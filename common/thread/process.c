@@ -22,7 +22,7 @@ static bool is_proc_ours(void)
     char link[16] = "";
 
     return readlink("/proc/self", link, sizeof link - 1) > 0 &&
-           strtol(link, NULL, 10) == getpid();
+           strtol(link, nullptr, 10) == getpid();
 }
 
 FILE *process_open(pid_t thread, const char *name)
@@ -30,7 +30,7 @@ FILE *process_open(pid_t thread, const char *name)
     char path[64];
 
     (void)snprintf(path, sizeof path, "/proc/%d/%s", thread, name);
-    return thread != 0 && is_proc_ours() ? fopen(path, "re") : NULL;
+    return thread != 0 && is_proc_ours() ? fopen(path, "re") : nullptr;
 }
 
 size_t process_read(pid_t thread, const char *name, char *ret_text, size_t size)
@@ -38,7 +38,7 @@ size_t process_read(pid_t thread, const char *name, char *ret_text, size_t size)
     FILE *file = process_open(thread, name);
     size_t n = 0;
 
-    if (file != NULL) {
+    if (file != nullptr) {
         n = fread(ret_text, 1, size - 1, file);
         (void)fclose(file);
     }
@@ -50,7 +50,7 @@ long process_status_number(const char *status, const char *key)
 {
     const char *line = strstr(status, key);
 
-    return line != NULL ? strtol(line + strlen(key), NULL, 10) : 0;
+    return line != nullptr ? strtol(line + strlen(key), nullptr, 10) : 0;
 }
 
 bool process_is_same(pid_t a, pid_t b)
@@ -79,16 +79,16 @@ int process_start_time(pid_t process, uint64_t *ret_ticks)
 
     (void)process_read(process, "stat", text, sizeof text);
     field = strrchr(text, ')');
-    if (field != NULL && strncmp(field, ") Z", strlen(") Z")) == 0) {
+    if (field != nullptr && strncmp(field, ") Z", strlen(") Z")) == 0) {
         return -ESRCH;
     }
-    for (int i = 0; field != NULL && i < START_TIME_FIELD; i++) {
+    for (int i = 0; field != nullptr && i < START_TIME_FIELD; i++) {
         field = strchr(field + 1, ' ');
     }
-    if (field == NULL) {
+    if (field == nullptr) {
         return -ENOENT;
     }
-    *ret_ticks = strtoull(field, NULL, 10);
+    *ret_ticks = strtoull(field, nullptr, 10);
     return 0;
 }
 
@@ -110,9 +110,9 @@ static bool parse_mapping(const char *line, struct mapping *ret_mapping)
                    number);
 
     *ret_mapping = (struct mapping){
-        .device = makedev((unsigned)strtoul(high, NULL, 16),
-                          (unsigned)strtoul(low, NULL, 16)),
-        .number = strtoull(number, NULL, 10),
+        .device = makedev((unsigned)strtoul(high, nullptr, 16),
+                          (unsigned)strtoul(low, nullptr, 16)),
+        .number = strtoull(number, nullptr, 10),
         .is_shared = permissions[3] == 's',
         .is_writable = permissions[1] == 'w',
     };
@@ -133,7 +133,7 @@ struct process_maps process_maps_read(pid_t thread)
     struct process_maps maps = { .n = 0 };
     struct mapping mapping;
 
-    if (file == NULL) {
+    if (file == nullptr) {
         maps.is_hidden = errno == EACCES || thread == 0 || !is_proc_ours();
         return maps;
     }
@@ -163,10 +163,10 @@ static bool has_dirty_pages(pid_t thread, uint64_t number)
     FILE *file = process_open(thread, "smaps");
     struct mapping mapping = { .is_shared = false };
     bool is_dirty = false;
-    char *line = NULL;
+    char *line = nullptr;
     size_t capacity = 0;
 
-    if (file == NULL) {
+    if (file == nullptr) {
         return false;
     }
     while (!is_dirty && getline(&line, &capacity, file) > 0) {
@@ -175,8 +175,8 @@ static bool has_dirty_pages(pid_t thread, uint64_t number)
         } else if (mapping.is_shared && mapping.number == number) {
             const char *dirty = strstr(line, "_Dirty:");
 
-            is_dirty = dirty != NULL &&
-                       strtoull(dirty + strlen("_Dirty:"), NULL, 10) > 0;
+            is_dirty = dirty != nullptr &&
+                       strtoull(dirty + strlen("_Dirty:"), nullptr, 10) > 0;
         }
     }
     free(line);
@@ -191,7 +191,7 @@ bool process_has_stores(pid_t thread, uint64_t number)
     bool is_mapped = false;
     bool is_writable = false;
 
-    if (file == NULL) {
+    if (file == nullptr) {
         return false;
     }
     while (!is_writable && read_mapping(file, &mapping)) {
@@ -225,7 +225,7 @@ static bool is_direct(pid_t thread, const char *descriptor)
     (void)snprintf(name, sizeof name, "fdinfo/%.20s", descriptor);
     (void)process_read(thread, name, text, sizeof text);
     return sscanf(text, "pos: %*s flags: %20s", name) == 1 &&
-           (strtoul(name, NULL, 8) & O_DIRECT) != 0;
+           (strtoul(name, nullptr, 8) & O_DIRECT) != 0;
 }
 
 bool process_has_direct_io(pid_t thread)
@@ -312,11 +312,11 @@ static void add_children(struct process_set *set, pid_t thread)
 
     (void)snprintf(text, sizeof text, "task/%d/children", (int)thread);
     file = process_open(thread, text);
-    if (file == NULL) {
+    if (file == nullptr) {
         return;
     }
     while (fscanf(file, "%20s", text) == 1) {
-        add_thread(set, (pid_t)strtol(text, NULL, 10));
+        add_thread(set, (pid_t)strtol(text, nullptr, 10));
     }
     (void)fclose(file);
 }
@@ -366,7 +366,7 @@ static bool has_mapped(pid_t process, dev_t device, uint64_t number)
     struct mapping mapping;
     bool is_found = false;
 
-    if (file == NULL) {
+    if (file == nullptr) {
         return false;
     }
     while (!is_found && read_mapping(file, &mapping)) {
@@ -385,7 +385,7 @@ void process_set_add_mappers(struct process_set *set,
     LOCAL_DIR(processes, AT_FDCWD, "/proc");
 
     while (local_dir_next(&processes)) {
-        pid_t process = (pid_t)strtol(processes.name, NULL, 10);
+        pid_t process = (pid_t)strtol(processes.name, nullptr, 10);
 
         if (has_mapped(process, device, number)) {
             add_thread(set, process);

@@ -45,7 +45,7 @@ static int ensure_watcher_locked(void)
         shared.n_idle--;
         shared.n_calls++;
         (void)pthread_cond_signal(&shared.called);
-    } else if (pthread_create(&thread, NULL, run_thread, NULL) == 0) {
+    } else if (pthread_create(&thread, nullptr, run_thread, nullptr) == 0) {
         shared.n_threads++;
     } else {
         return -EAGAIN;
@@ -57,7 +57,7 @@ static int ensure_watcher_locked(void)
 /* INT64_MAX for NULL, and for a worker that is not waiting for a time. */
 static int64_t next_step_ms(const struct worker *worker)
 {
-    return worker == NULL || worker->is_running || worker->is_stopping
+    return worker == nullptr || worker->is_running || worker->is_stopping
                ? INT64_MAX
                : worker_due_ms_locked(worker);
 }
@@ -70,11 +70,11 @@ static void sort_in_locked(struct worker *worker)
     struct worker *later;
 
     TAILQ_REMOVE(&shared.workers, worker, link);
-    later = due_ms < INT64_MAX ? TAILQ_FIRST(&shared.workers) : NULL;
-    while (later != NULL && next_step_ms(later) <= due_ms) {
+    later = due_ms < INT64_MAX ? TAILQ_FIRST(&shared.workers) : nullptr;
+    while (later != nullptr && next_step_ms(later) <= due_ms) {
         later = TAILQ_NEXT(later, link);
     }
-    if (later != NULL) {
+    if (later != nullptr) {
         TAILQ_INSERT_BEFORE(later, worker, link);
     } else {
         TAILQ_INSERT_TAIL(&shared.workers, worker, link);
@@ -91,7 +91,7 @@ static void run_step_locked(struct worker *worker)
     (void)pthread_setname_np(pthread_self(), worker->name);
     job_local_adopt(&worker->values);
     worker_step_locked(worker);
-    job_local_adopt(NULL);
+    job_local_adopt(nullptr);
     (void)pthread_setname_np(pthread_self(), "worker");
     worker->is_running = false;
     shared.n_watching++;
@@ -132,7 +132,7 @@ static void unlock_and_join(bool is_exiting)
     shared.has_exited = is_exiting;
     (void)pthread_mutex_unlock(&shared.lock);
     if (has_exited) {
-        (void)pthread_join(thread, NULL);
+        (void)pthread_join(thread, nullptr);
     }
 }
 
@@ -146,7 +146,7 @@ static void *run_thread(void *context)
         struct worker *worker = TAILQ_FIRST(&shared.workers);
         int64_t due_ms = next_step_ms(worker);
 
-        if (worker != NULL && due_ms <= clock_mono_ms()) {
+        if (worker != nullptr && due_ms <= clock_mono_ms()) {
             run_step_locked(worker);
         } else if (shared.n_watching == 1 && !TAILQ_EMPTY(&shared.workers)) {
             shared.watched_until_ms = due_ms;
@@ -197,7 +197,7 @@ int worker_start_shared(struct worker *worker,
 /* A worker may be woken after its removal. */
 void shared_worker_notify_locked(struct worker *worker)
 {
-    if (worker->link.tqe_prev != NULL) {
+    if (worker->link.tqe_prev != nullptr) {
         sort_in_locked(worker);
     }
     if (next_step_ms(worker) < shared.watched_until_ms) {
@@ -214,7 +214,7 @@ void shared_worker_remove(struct worker *worker)
         (void)pthread_cond_wait(&shared.ended, &shared.lock);
     }
     TAILQ_REMOVE(&shared.workers, worker, link);
-    worker->link.tqe_prev = NULL;
+    worker->link.tqe_prev = nullptr;
     while (TAILQ_EMPTY(&shared.workers) && shared.n_threads > 0) {
         (void)pthread_cond_broadcast(&shared.changed);
         (void)pthread_cond_broadcast(&shared.called);

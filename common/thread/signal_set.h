@@ -18,7 +18,7 @@ static inline sigset_t signal_set_of(const int *numbers, bool blocks)
         (void)sigaddset(&set, *numbers);
     }
     if (blocks) {
-        (void)pthread_sigmask(SIG_BLOCK, &set, NULL);
+        (void)pthread_sigmask(SIG_BLOCK, &set, nullptr);
     }
     return set;
 }

@@ -23,7 +23,7 @@ static int add_actions(posix_spawn_file_actions_t *files,
         error =
             posix_spawn_file_actions_addclosefrom_np(files, spawn->close_from);
     }
-    return error == 0 && spawn->directory != NULL
+    return error == 0 && spawn->directory != nullptr
                ? posix_spawn_file_actions_addchdir_np(files, spawn->directory)
                : error;
 }
@@ -35,7 +35,7 @@ int spawn_start(const struct spawn *spawn, pid_t *ret_pid)
     sigset_t signals;
     int error;
 
-    assert(spawn->argv[0] != NULL);
+    assert(spawn->argv[0] != nullptr);
     /* These cannot fail in glibc. */
     (void)posix_spawn_file_actions_init(&files);
     (void)posix_spawnattr_init(&attributes);
@@ -47,9 +47,10 @@ int spawn_start(const struct spawn *spawn, pid_t *ret_pid)
     error = add_actions(&files, spawn);
     if (error == 0) {
         error = posix_spawnp(
-            ret_pid, spawn->program != NULL ? spawn->program : spawn->argv[0],
-            &files, &attributes, (char *const *)(uintptr_t)spawn->argv,
-            spawn->variables != NULL ? spawn->variables : environ);
+            ret_pid,
+            spawn->program != nullptr ? spawn->program : spawn->argv[0], &files,
+            &attributes, (char *const *)(uintptr_t)spawn->argv,
+            spawn->variables != nullptr ? spawn->variables : environ);
     }
     (void)posix_spawnattr_destroy(&attributes);
     (void)posix_spawn_file_actions_destroy(&files);

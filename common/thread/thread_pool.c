@@ -37,14 +37,14 @@ static struct worker *claim_locked(struct pool_thread *thread)
     bool was_idle = thread->is_idle;
 
     thread->is_idle = false;
-    return was_idle ? &thread->worker : NULL;
+    return was_idle ? &thread->worker : nullptr;
 }
 
 /* The woken thread needs the lock at once. `worker` may be NULL. */
 static void unlock_and_wake(struct thread_pool *pool, struct worker *worker)
 {
     (void)pthread_mutex_unlock(&pool->lock);
-    if (worker != NULL) {
+    if (worker != nullptr) {
         worker_wake(worker);
     }
 }
@@ -56,7 +56,7 @@ static bool run_job_locked(struct pool_thread *thread)
     struct thread_pool *pool = thread->pool;
     struct pool_job *job = STAILQ_FIRST(&pool->jobs);
 
-    if (job == NULL || thread - pool->threads >= pool->n_active) {
+    if (job == nullptr || thread - pool->threads >= pool->n_active) {
         return false;
     }
     STAILQ_REMOVE_HEAD(&pool->jobs, link);
@@ -78,14 +78,14 @@ static int64_t run_task_locked(struct pool_thread *thread)
 {
     struct thread_pool *pool = thread->pool;
     struct pool_task *task = TAILQ_FIRST(&thread->tasks);
-    int64_t now_ms = task != NULL ? clock_mono_ms() : 0;
+    int64_t now_ms = task != nullptr ? clock_mono_ms() : 0;
     int64_t next_ms = INT64_MAX;
 
-    for (; task != NULL && task->due_ms > now_ms;
+    for (; task != nullptr && task->due_ms > now_ms;
          task = TAILQ_NEXT(task, link)) {
         next_ms = task->due_ms < next_ms ? task->due_ms : next_ms;
     }
-    if (task == NULL) {
+    if (task == nullptr) {
         return next_ms == INT64_MAX ? WORKER_NO_TIMER : next_ms - now_ms;
     }
     dequeue_locked(task);
@@ -143,15 +143,15 @@ static int new_pool(const char *name,
         return -EINVAL;
     }
     pool = calloc(1, sizeof *pool + n_max * sizeof pool->threads[0]);
-    if (pool == NULL) {
+    if (pool == nullptr) {
         return -ENOMEM;
     }
     pool->name = name;
     pool->start = start;
     pool->n_max = n_max;
     pool->n_active = n_threads;
-    (void)pthread_mutex_init(&pool->lock, NULL);
-    (void)pthread_cond_init(&pool->done, NULL);
+    (void)pthread_mutex_init(&pool->lock, nullptr);
+    (void)pthread_cond_init(&pool->done, nullptr);
     STAILQ_INIT(&pool->jobs);
     (void)pthread_mutex_lock(&pool->lock);
     while (rc == 0 && pool->n_threads < n_threads) {
@@ -200,7 +200,7 @@ static bool is_idle_locked(const struct thread_pool *pool)
 
 void thread_pool_free(struct thread_pool *pool)
 {
-    if (pool == NULL) {
+    if (pool == nullptr) {
         return;
     }
     (void)pthread_mutex_lock(&pool->lock);
@@ -228,7 +228,7 @@ static struct worker *claim_any_locked(struct thread_pool *pool)
     }
     return pool->n_threads < pool->n_active && add_thread_locked(pool) == 0
                ? &pool->threads[pool->n_threads - 1].worker
-               : NULL;
+               : nullptr;
 }
 
 /* Threads are called when the pool shrinks too, because one that was woken for
@@ -242,7 +242,7 @@ void thread_pool_resize(struct thread_pool *pool, unsigned n_threads)
     LOCK_GUARD(&pool->lock);
     pool->n_active = n_threads;
     job = STAILQ_FIRST(&pool->jobs);
-    while (job != NULL && (worker = claim_any_locked(pool)) != NULL) {
+    while (job != nullptr && (worker = claim_any_locked(pool)) != nullptr) {
         worker_wake(worker);
         job = STAILQ_NEXT(job, link);
     }
@@ -268,7 +268,7 @@ void pool_task_init(struct pool_task *task,
 static void post(struct pool_task *task, int64_t due_ms)
 {
     struct pool_thread *thread = task->thread;
-    struct worker *worker = NULL;
+    struct worker *worker = nullptr;
 
     (void)pthread_mutex_lock(&thread->pool->lock);
     if (!task->is_posted || due_ms < task->due_ms) {

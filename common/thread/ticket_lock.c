@@ -5,8 +5,8 @@
 void ticket_lock_init(struct ticket_lock *ticket_lock)
 {
     *ticket_lock = (struct ticket_lock){ .n_issued = 0 };
-    (void)pthread_mutex_init(&ticket_lock->lock, NULL);
-    (void)pthread_cond_init(&ticket_lock->released, NULL);
+    (void)pthread_mutex_init(&ticket_lock->lock, nullptr);
+    (void)pthread_cond_init(&ticket_lock->released, nullptr);
 }
 
 void ticket_lock_close(struct ticket_lock *ticket_lock)

@@ -59,7 +59,7 @@ static void *run(void *context)
         }
     }
     (void)pthread_mutex_unlock(worker->lock);
-    return NULL;
+    return nullptr;
 }
 
 /* A thread that is woken often preempts the waker, and would then have to sleep
@@ -102,10 +102,10 @@ int worker_start(struct worker *worker,
     /* worker_wake() does not use these until the first step begins. They are
      * never destroyed, so that it stays safe after worker_stop(); on Linux they
      * hold no resources. */
-    (void)pthread_mutex_init(&worker->own_lock, NULL);
+    (void)pthread_mutex_init(&worker->own_lock, nullptr);
     worker->lock = &worker->own_lock;
     clock_cond_init(&worker->changed);
-    rc = pthread_create(&worker->thread, NULL, run, worker);
+    rc = pthread_create(&worker->thread, nullptr, run, worker);
     worker->is_started = rc == 0;
     return -rc;
 }
@@ -125,7 +125,7 @@ void worker_stop(struct worker *worker)
     if (worker->is_started && is_shared(worker)) {
         shared_worker_remove(worker);
     } else if (worker->is_started) {
-        (void)pthread_join(worker->thread, NULL);
+        (void)pthread_join(worker->thread, nullptr);
     }
     worker->is_started = false;
 }

@@ -38,11 +38,11 @@ static int set_serial(X509 *certificate)
     BIGNUM *number = BN_new();
     int rc = -ENOMEM;
 
-    if (number != NULL &&
+    if (number != nullptr &&
         BN_rand(number, SERIAL_BITS, BN_RAND_TOP_ANY, BN_RAND_BOTTOM_ANY) ==
             1 &&
         BN_to_ASN1_INTEGER(number, X509_get_serialNumber(certificate)) !=
-            NULL) {
+            nullptr) {
         rc = 0;
     }
     BN_free(number);
@@ -69,9 +69,9 @@ static int add_extension(X509 *certificate,
     int rc;
 
     X509V3_set_ctx_nodb(&context);
-    X509V3_set_ctx(&context, issuer, certificate, NULL, NULL, 0);
-    extension = X509V3_EXT_conf_nid(NULL, &context, nid, value);
-    rc = extension != NULL && X509_add_ext(certificate, extension, -1) == 1
+    X509V3_set_ctx(&context, issuer, certificate, nullptr, nullptr, 0);
+    extension = X509V3_EXT_conf_nid(nullptr, &context, nid, value);
+    rc = extension != nullptr && X509_add_ext(certificate, extension, -1) == 1
              ? 0
              : -ENOMEM;
     X509_EXTENSION_free(extension);
@@ -92,9 +92,9 @@ static int fill(X509 *certificate,
     }
     if (rc == 0 && (X509_set_version(certificate, X509_VERSION_3) != 1 ||
                     X509_time_adj(X509_getm_notBefore(certificate),
-                                  -CLOCK_SKEW_S, &now) == NULL ||
+                                  -CLOCK_SKEW_S, &now) == nullptr ||
                     X509_time_adj(X509_getm_notAfter(certificate), valid_s,
-                                  &now) == NULL ||
+                                  &now) == nullptr ||
                     X509_set_pubkey(certificate, key) != 1)) {
         rc = -ENOMEM;
     }
@@ -167,12 +167,12 @@ static int print(X509 *certificate,
                  char **ret_pem)
 {
     BIO *text = BIO_new(BIO_s_secmem());
-    int rc = text != NULL ? pem_put_certificate(text, certificate) : -ENOMEM;
+    int rc = text != nullptr ? pem_put_certificate(text, certificate) : -ENOMEM;
 
-    if (rc == 0 && key != NULL) {
+    if (rc == 0 && key != nullptr) {
         rc = pem_put_key(text, key);
     }
-    if (rc == 0 && issuer != NULL) {
+    if (rc == 0 && issuer != nullptr) {
         rc = pem_put_certificate(text, issuer);
     }
     if (rc != 0) {
@@ -180,7 +180,7 @@ static int print(X509 *certificate,
         return rc;
     }
     *ret_pem = pem_take_text(text);
-    return *ret_pem != NULL ? 0 : -ENOMEM;
+    return *ret_pem != nullptr ? 0 : -ENOMEM;
 }
 
 /* Write the file if `rc`, the result of creating its certificate, is 0. */
@@ -191,7 +191,7 @@ static int write_file(const char *path,
                       X509 *issuer,
                       struct errmsg *msg)
 {
-    char *text = NULL;
+    char *text = nullptr;
 
     if (rc == 0) {
         rc = print(certificate, key, issuer, &text);
@@ -212,10 +212,11 @@ int authority_create(const char *path, struct errmsg *msg)
 {
     X509 *certificate = X509_new();
     EVP_PKEY *key = EVP_EC_gen("P-256");
-    int rc = certificate != NULL && key != NULL ? make_own(certificate, key)
-                                                : -ENOMEM;
+    int rc = certificate != nullptr && key != nullptr
+                 ? make_own(certificate, key)
+                 : -ENOMEM;
 
-    rc = write_file(path, rc, certificate, key, NULL, msg);
+    rc = write_file(path, rc, certificate, key, nullptr, msg);
     EVP_PKEY_free(key);
     X509_free(certificate);
     return rc;
@@ -229,7 +230,7 @@ int authority_issue(const struct authority *authority,
 {
     X509 *certificate = X509_new();
     EVP_PKEY *key = EVP_EC_gen("P-256");
-    int rc = certificate != NULL && key != NULL
+    int rc = certificate != nullptr && key != nullptr
                  ? make_certificate(authority, certificate, role, key, valid_s)
                  : -ENOMEM;
 
@@ -248,15 +249,17 @@ static X509_REQ *read_request(const char *text, EVP_PKEY **ret_key)
 {
     BIO *bio = BIO_new_mem_buf(text, -1);
     X509_REQ *request =
-        bio != NULL ? PEM_read_bio_X509_REQ(bio, NULL, pem_no_password, NULL)
-                    : NULL;
-    EVP_PKEY *key = request != NULL ? X509_REQ_get0_pubkey(request) : NULL;
+        bio != nullptr
+            ? PEM_read_bio_X509_REQ(bio, nullptr, pem_no_password, nullptr)
+            : nullptr;
+    EVP_PKEY *key =
+        request != nullptr ? X509_REQ_get0_pubkey(request) : nullptr;
 
     (void)BIO_free(bio);
-    if (key == NULL || EVP_PKEY_get_security_bits(key) < SECURITY_BITS_MIN ||
+    if (key == nullptr || EVP_PKEY_get_security_bits(key) < SECURITY_BITS_MIN ||
         X509_REQ_verify(request, key) != 1) {
         X509_REQ_free(request);
-        return NULL;
+        return nullptr;
     }
     *ret_key = key;
     return request;
@@ -268,16 +271,16 @@ int authority_sign_request(const struct authority *authority,
                            int64_t valid_s,
                            char **ret_pem)
 {
-    EVP_PKEY *key = NULL;
+    EVP_PKEY *key = nullptr;
     X509_REQ *read = read_request(request, &key);
     X509 *certificate = X509_new();
-    int rc = read == NULL ? -EINVAL : certificate == NULL ? -ENOMEM : 0;
+    int rc = read == nullptr ? -EINVAL : certificate == nullptr ? -ENOMEM : 0;
 
     if (rc == 0) {
         rc = make_certificate(authority, certificate, role, key, valid_s);
     }
     if (rc == 0) {
-        rc = print(certificate, NULL, authority->file.certificate, ret_pem);
+        rc = print(certificate, nullptr, authority->file.certificate, ret_pem);
     }
     X509_free(certificate);
     X509_REQ_free(read);
@@ -291,7 +294,7 @@ int authority_fingerprint(const struct authority *authority,
                           uint8_t digest[AUTHORITY_FINGERPRINT_SIZE])
 {
     return X509_digest(authority->file.certificate, EVP_sha256(), digest,
-                       NULL) == 1
+                       nullptr) == 1
                ? 0
                : -ENOMEM;
 }
@@ -305,17 +308,17 @@ int authority_mac(const struct authority *authority,
                   size_t mac_size)
 {
     unsigned char digest[EVP_MAX_MD_SIZE];
-    unsigned char *key = NULL;
+    unsigned char *key = nullptr;
     int key_size = i2d_PrivateKey(authority->file.key, &key);
     int rc = key_size > 0 && HMAC(EVP_sha256(), key, key_size, data, size,
-                                  digest, NULL) != NULL
+                                  digest, nullptr) != nullptr
                  ? 0
                  : -ENOMEM;
 
     if (rc == 0) {
         memcpy(mac, digest, mac_size);
     }
-    if (key != NULL) {
+    if (key != nullptr) {
         OPENSSL_clear_free(key, (size_t)key_size);
     }
     ERR_clear_error();
@@ -331,7 +334,7 @@ int authority_load(const char *path,
     struct authority *authority = calloc(1, sizeof *authority);
     int rc;
 
-    if (authority == NULL) {
+    if (authority == nullptr) {
         return -ENOMEM;
     }
     rc = pem_file_read(path, &authority->file, msg);
@@ -351,11 +354,12 @@ bool authority_is_in_bundle(const struct authority *authority,
                             const char *authorities)
 {
     BIO *text = BIO_new_mem_buf(authorities, -1);
-    X509 *other = NULL;
+    X509 *other = nullptr;
     bool is_there = false;
 
-    while (text != NULL && !is_there &&
-           PEM_read_bio_X509(text, &other, pem_no_password, NULL) != NULL) {
+    while (text != nullptr && !is_there &&
+           PEM_read_bio_X509(text, &other, pem_no_password, nullptr) !=
+               nullptr) {
         is_there = X509_cmp(other, authority->file.certificate) == 0;
     }
     X509_free(other);
@@ -366,7 +370,7 @@ bool authority_is_in_bundle(const struct authority *authority,
 
 void authority_free(struct authority *authority)
 {
-    if (authority != NULL) {
+    if (authority != nullptr) {
         pem_file_close(&authority->file);
         free(authority);
     }

@@ -11,13 +11,13 @@ const char *ca_bundle_find(const char *built_in)
         "/etc/ssl/ca-bundle.pem", /* SUSE */
     };
 
-    if (built_in == NULL || access(built_in, F_OK) == 0) {
-        return NULL;
+    if (built_in == nullptr || access(built_in, F_OK) == 0) {
+        return nullptr;
     }
     for (size_t i = 0; i < sizeof bundles / sizeof *bundles; i++) {
         if (access(bundles[i], F_OK) == 0) {
             return bundles[i];
         }
     }
-    return NULL;
+    return nullptr;
 }

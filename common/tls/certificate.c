@@ -43,9 +43,9 @@ static void print_serial(const ASN1_INTEGER *number, char *text)
 static X509 *read_first(const char *pem)
 {
     BIO *text = BIO_new_mem_buf(pem, -1);
-    X509 *parsed = text != NULL
-                       ? PEM_read_bio_X509(text, NULL, pem_no_password, NULL)
-                       : NULL;
+    X509 *parsed = text != nullptr ? PEM_read_bio_X509(text, nullptr,
+                                                       pem_no_password, nullptr)
+                                   : nullptr;
 
     (void)BIO_free(text);
     return parsed;
@@ -57,7 +57,7 @@ static int parse(const char *pem, struct certificate *ret_certificate)
     struct tm end = { 0 };
     int rc = -EINVAL;
 
-    if (parsed != NULL &&
+    if (parsed != nullptr &&
         ASN1_TIME_to_tm(X509_get0_notAfter(parsed), &end) == 1) {
         print_serial(X509_get0_serialNumber(parsed), ret_certificate->serial);
         ret_certificate->ends_s = timegm(&end);
@@ -75,7 +75,7 @@ static bool look_up(struct entry *const *set,
     bool is_found = false;
 
     LOCK_GUARD(&lock);
-    for (size_t i = 0; !is_found && i < N_WAYS && set[i] != NULL; i++) {
+    for (size_t i = 0; !is_found && i < N_WAYS && set[i] != nullptr; i++) {
         is_found = strcmp(set[i]->pem, pem) == 0;
         if (is_found) {
             *ret_certificate = set[i]->certificate;
@@ -92,7 +92,7 @@ static void store(struct entry **set,
     size_t size = strlen(pem) + 1;
     struct entry *entry = malloc(sizeof *entry + size);
 
-    if (entry == NULL) {
+    if (entry == nullptr) {
         return;
     }
     entry->certificate = *certificate;
@@ -122,10 +122,10 @@ uint64_t certificate_authority_id(const char *pem)
 {
     X509 *parsed = read_first(pem);
     const ASN1_OCTET_STRING *hash =
-        parsed != NULL ? X509_get0_authority_key_id(parsed) : NULL;
+        parsed != nullptr ? X509_get0_authority_key_id(parsed) : nullptr;
     uint64_t id = 0;
 
-    for (int i = 0; hash != NULL && i < ASN1_STRING_length(hash); i++) {
+    for (int i = 0; hash != nullptr && i < ASN1_STRING_length(hash); i++) {
         id = id << 8 | ASN1_STRING_get0_data(hash)[i];
     }
     X509_free(parsed);
@@ -142,9 +142,9 @@ bool certificate_is_serial(const char *text)
 
 void certificate_read_openssl_clock(void)
 {
-    ASN1_TIME *epoch = ASN1_TIME_set(NULL, 0);
+    ASN1_TIME *epoch = ASN1_TIME_set(nullptr, 0);
 
-    if (epoch != NULL) {
+    if (epoch != nullptr) {
         (void)X509_cmp_current_time(epoch);
     }
     ASN1_TIME_free(epoch);

@@ -9,13 +9,14 @@
 static bool use_chain(SSL_CTX *context, BIO *text)
 {
     X509 *certificate =
-        PEM_read_bio_X509_AUX(text, NULL, pem_no_password, NULL);
-    bool is_valid = certificate != NULL &&
+        PEM_read_bio_X509_AUX(text, nullptr, pem_no_password, nullptr);
+    bool is_valid = certificate != nullptr &&
                     SSL_CTX_use_certificate(context, certificate) == 1;
 
-    while (certificate != NULL) {
+    while (certificate != nullptr) {
         X509_free(certificate);
-        certificate = PEM_read_bio_X509(text, NULL, pem_no_password, NULL);
+        certificate =
+            PEM_read_bio_X509(text, nullptr, pem_no_password, nullptr);
     }
     /* Any other error means that a certificate is damaged or incomplete. */
     return is_valid &&
@@ -24,8 +25,9 @@ static bool use_chain(SSL_CTX *context, BIO *text)
 
 static bool use_key(SSL_CTX *context, BIO *text)
 {
-    EVP_PKEY *key = PEM_read_bio_PrivateKey(text, NULL, pem_no_password, NULL);
-    bool is_valid = key != NULL && SSL_CTX_use_PrivateKey(context, key) == 1;
+    EVP_PKEY *key =
+        PEM_read_bio_PrivateKey(text, nullptr, pem_no_password, nullptr);
+    bool is_valid = key != nullptr && SSL_CTX_use_PrivateKey(context, key) == 1;
 
     EVP_PKEY_free(key);
     return is_valid;
@@ -38,8 +40,8 @@ static bool use_file(SSL_CTX *context,
     struct text_file file;
     BIO *text = text_file_read(path, &file) == 0
                     ? BIO_new_mem_buf(file.text, -1)
-                    : NULL;
-    bool is_valid = text != NULL && use(context, text);
+                    : nullptr;
+    bool is_valid = text != nullptr && use(context, text);
 
     (void)BIO_free(text);
     text_file_close(&file);
@@ -49,7 +51,7 @@ static bool use_file(SSL_CTX *context,
 bool https_pair_is_valid(const char *certificate_path, const char *key_path)
 {
     SSL_CTX *context = SSL_CTX_new(TLS_server_method());
-    bool is_valid = context != NULL &&
+    bool is_valid = context != nullptr &&
                     use_file(context, certificate_path, use_chain) &&
                     use_file(context, key_path, use_key) &&
                     SSL_CTX_check_private_key(context) == 1;

@@ -32,7 +32,7 @@ struct identity {
  * requested only in the very first call to it. */
 __attribute__((constructor)) static void keep_openssl(void)
 {
-    (void)OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, NULL);
+    (void)OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, nullptr);
 }
 
 /* ------------------------------------------------------------------ checks */
@@ -44,23 +44,23 @@ static const char *role_text(const GENERAL_NAME *name)
     const char *uri;
 
     if (name->type != GEN_URI) {
-        return NULL;
+        return nullptr;
     }
     uri = (const char *)ASN1_STRING_get0_data(name->d.ia5);
-    return strncmp(uri, IDENTITY_URI_PREFIX, n) == 0 ? uri + n : NULL;
+    return strncmp(uri, IDENTITY_URI_PREFIX, n) == 0 ? uri + n : nullptr;
 }
 
 /* Errors: -EINVAL */
 static int find_role(const X509 *certificate, struct role *ret_role)
 {
     GENERAL_NAMES *names =
-        X509_get_ext_d2i(certificate, NID_subject_alt_name, NULL, NULL);
+        X509_get_ext_d2i(certificate, NID_subject_alt_name, nullptr, nullptr);
     int rc = -EINVAL;
 
     for (int i = 0; rc != 0 && i < sk_GENERAL_NAME_num(names); i++) {
         const char *text = role_text(sk_GENERAL_NAME_value(names, i));
 
-        rc = text != NULL ? role_parse(text, ret_role) : -EINVAL;
+        rc = text != nullptr ? role_parse(text, ret_role) : -EINVAL;
     }
     GENERAL_NAMES_free(names);
     return rc;
@@ -69,9 +69,10 @@ static int find_role(const X509 *certificate, struct role *ret_role)
 int identity_certificate_role(const char *certificate, struct role *ret_role)
 {
     BIO *text = BIO_new_mem_buf(certificate, -1);
-    X509 *parsed =
-        text != NULL ? PEM_read_bio_X509(text, NULL, NULL, NULL) : NULL;
-    int rc = parsed != NULL ? find_role(parsed, ret_role) : -EINVAL;
+    X509 *parsed = text != nullptr
+                       ? PEM_read_bio_X509(text, nullptr, nullptr, nullptr)
+                       : nullptr;
+    int rc = parsed != nullptr ? find_role(parsed, ret_role) : -EINVAL;
 
     X509_free(parsed);
     BIO_free(text);
@@ -92,7 +93,7 @@ static int check_role(X509 *certificate,
         return -EINVAL;
     }
     if (ret_role->kind == ROLE_NODE &&
-        X509_check_host(certificate, IDENTITY_HOST, 0, 0, NULL) != 1) {
+        X509_check_host(certificate, IDENTITY_HOST, 0, 0, nullptr) != 1) {
         errmsg_set(msg,
                    "%s: a node certificate needs the subject alternative name "
                    "DNS:" IDENTITY_HOST,
@@ -194,11 +195,11 @@ static int check_signed(const struct pem_file *file,
     int error = X509_V_ERR_OUT_OF_MEM;
     X509 *culprit = file->certificate;
 
-    for (int i = 0; store != NULL && i < sk_X509_num(file->others); i++) {
+    for (int i = 0; store != nullptr && i < sk_X509_num(file->others); i++) {
         (void)X509_STORE_add_cert(store, sk_X509_value(file->others, i));
     }
-    if (store != NULL && check != NULL &&
-        X509_STORE_CTX_init(check, store, file->certificate, NULL) == 1) {
+    if (store != nullptr && check != nullptr &&
+        X509_STORE_CTX_init(check, store, file->certificate, nullptr) == 1) {
         X509_STORE_CTX_set_flags(check, flags);
         if ((flags & X509_V_FLAG_NO_CHECK_TIME) == 0) {
             X509_STORE_CTX_set_time(check, 0, clock_real_s());
@@ -228,8 +229,9 @@ static int print_parts(struct identity *identity, const struct pem_file *file)
     BIO *certificate = BIO_new(BIO_s_mem());
     BIO *key = BIO_new(BIO_s_secmem());
     BIO *authorities = BIO_new(BIO_s_mem());
-    int rc =
-        certificate != NULL && key != NULL && authorities != NULL ? 0 : -ENOMEM;
+    int rc = certificate != nullptr && key != nullptr && authorities != nullptr
+                 ? 0
+                 : -ENOMEM;
 
     if (rc == 0) {
         rc = pem_put_certificate(certificate, file->certificate);
@@ -249,8 +251,8 @@ static int print_parts(struct identity *identity, const struct pem_file *file)
     identity->certificate = pem_take_text(certificate);
     identity->key = pem_take_text(key);
     identity->authorities = pem_take_text(authorities);
-    return identity->certificate != NULL && identity->key != NULL &&
-                   identity->authorities != NULL
+    return identity->certificate != nullptr && identity->key != nullptr &&
+                   identity->authorities != nullptr
                ? 0
                : -ENOMEM;
 }
@@ -286,7 +288,7 @@ static int make(struct pem_file *file,
     struct identity *identity = calloc(1, sizeof *identity);
     int rc = -ENOMEM;
 
-    if (identity != NULL) {
+    if (identity != nullptr) {
         identity->n_refs = 1;
         rc = fill(identity, file, path, flags, msg);
     }
@@ -327,7 +329,7 @@ char *identity_print(const struct identity *identity)
     return asprintf(&text, "%s%s%s", identity->certificate, identity->key,
                     identity->authorities) >= 0
                ? text
-               : NULL;
+               : nullptr;
 }
 
 int identity_restore(const char *text,
@@ -369,12 +371,12 @@ int identity_new_anonymous(const char *authorities,
 {
     struct identity *identity = calloc(1, sizeof *identity);
 
-    if (identity == NULL) {
+    if (identity == nullptr) {
         return -ENOMEM;
     }
     identity->n_refs = 1;
     identity->authorities = strdup(authorities);
-    if (identity->authorities == NULL) {
+    if (identity->authorities == nullptr) {
         identity_unref(identity);
         return -ENOMEM;
     }
@@ -384,8 +386,8 @@ int identity_new_anonymous(const char *authorities,
 
 struct identity *identity_ref(struct identity *identity)
 {
-    if (identity == NULL) {
-        return NULL;
+    if (identity == nullptr) {
+        return nullptr;
     }
     (void)__atomic_add_fetch(&identity->n_refs, 1, __ATOMIC_RELAXED);
     return identity;
@@ -393,11 +395,11 @@ struct identity *identity_ref(struct identity *identity)
 
 void identity_unref(struct identity *identity)
 {
-    if (identity == NULL ||
+    if (identity == nullptr ||
         __atomic_sub_fetch(&identity->n_refs, 1, __ATOMIC_ACQ_REL) > 0) {
         return;
     }
-    if (identity->key != NULL) {
+    if (identity->key != nullptr) {
         OPENSSL_cleanse(identity->key, strlen(identity->key));
     }
     free(identity->certificate);
@@ -408,14 +410,14 @@ void identity_unref(struct identity *identity)
 
 bool identity_is_same(const struct identity *a, const struct identity *b)
 {
-    return a == b || (a != NULL && b != NULL && a->certificate != NULL &&
-                      b->certificate != NULL &&
+    return a == b || (a != nullptr && b != nullptr &&
+                      a->certificate != nullptr && b->certificate != nullptr &&
                       strcmp(a->certificate, b->certificate) == 0);
 }
 
 const struct role *identity_role(const struct identity *identity)
 {
-    return identity->certificate != NULL ? &identity->role : NULL;
+    return identity->certificate != nullptr ? &identity->role : nullptr;
 }
 
 int64_t identity_issued_s(const struct identity *identity)

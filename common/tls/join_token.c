@@ -70,7 +70,7 @@ static void swap_digits(char *text)
 {
     static const char from[] = "+/-_";
 
-    for (; (text = strpbrk(text, from)) != NULL; text++) {
+    for (; (text = strpbrk(text, from)) != nullptr; text++) {
         *text = "-_+/"[strchr(from, *text) - from];
     }
 }

@@ -20,7 +20,7 @@ static int print_request(struct key_request *request)
 {
     X509_REQ *draft = X509_REQ_new();
     BIO *text = BIO_new(BIO_s_mem());
-    int rc = draft != NULL && text != NULL &&
+    int rc = draft != nullptr && text != nullptr &&
                      X509_REQ_set_pubkey(draft, request->key) == 1 &&
                      X509_REQ_sign(draft, request->key, EVP_sha256()) > 0 &&
                      PEM_write_bio_X509_REQ(text, draft) == 1
@@ -34,7 +34,7 @@ static int print_request(struct key_request *request)
         return rc;
     }
     request->text = pem_take_text(text);
-    return request->text != NULL ? 0 : -ENOMEM;
+    return request->text != nullptr ? 0 : -ENOMEM;
 }
 
 int key_request_new(struct key_request **ret_request)
@@ -42,11 +42,11 @@ int key_request_new(struct key_request **ret_request)
     struct key_request *request = calloc(1, sizeof *request);
     int rc;
 
-    if (request == NULL) {
+    if (request == nullptr) {
         return -ENOMEM;
     }
     request->key = EVP_EC_gen("P-256");
-    rc = request->key != NULL ? print_request(request) : -ENOMEM;
+    rc = request->key != nullptr ? print_request(request) : -ENOMEM;
     if (rc != 0) {
         key_request_free(request);
         return rc;
@@ -57,7 +57,7 @@ int key_request_new(struct key_request **ret_request)
 
 void key_request_free(struct key_request *request)
 {
-    if (request != NULL) {
+    if (request != nullptr) {
         EVP_PKEY_free(request->key);
         free(request->text);
         free(request);
@@ -74,9 +74,10 @@ static int check_certificate(const struct key_request *request, const char *pem)
 {
     BIO *text = BIO_new_mem_buf(pem, -1);
     X509 *certificate =
-        text != NULL ? PEM_read_bio_X509(text, NULL, pem_no_password, NULL)
-                     : NULL;
-    int rc = certificate != NULL &&
+        text != nullptr
+            ? PEM_read_bio_X509(text, nullptr, pem_no_password, nullptr)
+            : nullptr;
+    int rc = certificate != nullptr &&
                      X509_check_private_key(certificate, request->key) == 1
                  ? 0
                  : -EPROTO;
@@ -92,10 +93,10 @@ static char *print_identity(const struct key_request *request, const char *pem)
 {
     BIO *text = BIO_new(BIO_s_secmem());
 
-    if (text == NULL || BIO_puts(text, pem) <= 0 ||
+    if (text == nullptr || BIO_puts(text, pem) <= 0 ||
         pem_put_key(text, request->key) != 0) {
         (void)BIO_free(text);
-        return NULL;
+        return nullptr;
     }
     return pem_take_text(text);
 }
@@ -115,7 +116,7 @@ static int combine(const struct key_request *request,
         return rc;
     }
     *ret_text = print_identity(request, pem);
-    return *ret_text != NULL ? 0 : -ENOMEM;
+    return *ret_text != nullptr ? 0 : -ENOMEM;
 }
 
 static void wipe(char *text)

@@ -31,12 +31,12 @@ static int read_certificates(BIO *file, struct pem_file *pem)
     X509 *certificate;
 
     pem->others = sk_X509_new_null();
-    if (pem->others == NULL) {
+    if (pem->others == nullptr) {
         return -ENOMEM;
     }
-    while ((certificate =
-                PEM_read_bio_X509(file, NULL, pem_no_password, NULL)) != NULL) {
-        if (pem->certificate == NULL) {
+    while ((certificate = PEM_read_bio_X509(file, nullptr, pem_no_password,
+                                            nullptr)) != nullptr) {
+        if (pem->certificate == nullptr) {
             pem->certificate = certificate;
         } else if (sk_X509_push(pem->others, certificate) == 0) {
             X509_free(certificate);
@@ -59,12 +59,12 @@ static int read_pem(BIO *file,
         return rc;
     }
     (void)BIO_reset(file);
-    pem->key = PEM_read_bio_PrivateKey(file, NULL, pem_no_password, NULL);
+    pem->key = PEM_read_bio_PrivateKey(file, nullptr, pem_no_password, nullptr);
     ERR_clear_error();
-    if (pem->certificate == NULL || pem->key == NULL) {
+    if (pem->certificate == nullptr || pem->key == nullptr) {
         errmsg_set(msg, "%s: no %s in PEM format found", path,
-                   pem->certificate == NULL ? "certificate"
-                                            : "unencrypted private key");
+                   pem->certificate == nullptr ? "certificate"
+                                               : "unencrypted private key");
         return -EINVAL;
     }
     if (X509_check_private_key(pem->certificate, pem->key) != 1) {
@@ -82,7 +82,7 @@ static int read_parts(BIO *file,
                       struct pem_file *ret_file,
                       struct errmsg *msg)
 {
-    struct pem_file pem = { NULL };
+    struct pem_file pem = { nullptr };
     int rc = read_pem(file, path, &pem, msg);
 
     if (rc != 0) {
@@ -121,7 +121,7 @@ int pem_file_parse(const char *text,
                    struct errmsg *msg)
 {
     BIO *file = BIO_new_mem_buf(text, -1);
-    int rc = file != NULL ? read_parts(file, name, ret_file, msg) : -ENOMEM;
+    int rc = file != nullptr ? read_parts(file, name, ret_file, msg) : -ENOMEM;
 
     (void)BIO_free(file);
     return rc;
@@ -240,16 +240,17 @@ int pem_put_certificate(BIO *text, X509 *certificate)
 
 int pem_put_key(BIO *text, const EVP_PKEY *key)
 {
-    return PEM_write_bio_PrivateKey(text, key, NULL, NULL, 0, NULL, NULL) == 1
+    return PEM_write_bio_PrivateKey(text, key, nullptr, nullptr, 0, nullptr,
+                                    nullptr) == 1
                ? 0
                : -ENOMEM;
 }
 
 char *pem_take_text(BIO *text)
 {
-    char *data = NULL;
+    char *data = nullptr;
     long size = BIO_get_mem_data(text, &data);
-    char *copy = size >= 0 ? strndup(data, (size_t)size) : NULL;
+    char *copy = size >= 0 ? strndup(data, (size_t)size) : nullptr;
 
     (void)BIO_free(text);
     return copy;

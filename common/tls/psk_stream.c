@@ -66,7 +66,7 @@ static int add_backlog(struct psk_stream *stream, const void *data, size_t size)
 {
     uint8_t *grown = realloc(stream->backlog, stream->backlog_size + size);
 
-    if (grown == NULL) {
+    if (grown == nullptr) {
         return -ECONNRESET;
     }
     memcpy(grown + stream->backlog_size, data, size);
@@ -87,7 +87,7 @@ int psk_stream_flush(struct psk_stream *stream)
 {
     ssize_t n;
 
-    if (stream->backlog == NULL) {
+    if (stream->backlog == nullptr) {
         return 0;
     }
     n = send_some(stream->fd, stream->backlog, stream->backlog_size, 0);
@@ -100,13 +100,13 @@ int psk_stream_flush(struct psk_stream *stream)
         return -EAGAIN;
     }
     free(stream->backlog);
-    stream->backlog = NULL;
+    stream->backlog = nullptr;
     return 0;
 }
 
 bool psk_stream_has_backlog(const struct psk_stream *stream)
 {
-    return stream->backlog != NULL;
+    return stream->backlog != nullptr;
 }
 
 /* Records stay in order if a batch overflows, because the backlog is sent
@@ -116,7 +116,7 @@ static int write_bio(BIO *bio, const char *data, int size)
     struct psk_stream *stream = BIO_get_data(bio);
     struct batch *batch = &stream->batch;
 
-    if (batch->data == NULL || stream->backlog != NULL ||
+    if (batch->data == nullptr || stream->backlog != nullptr ||
         (size_t)size > batch->size_max - batch->size) {
         return add_backlog(stream, data, (size_t)size) == 0 ? size : -1;
     }
@@ -242,10 +242,10 @@ static int send_batch(struct psk_stream *stream,
     if (n < 0 || (size_t)n == batch.size) {
         return (int)MIN(n, 0);
     }
-    stream->backlog = NULL;
+    stream->backlog = nullptr;
     stream->backlog_size = 0;
     rc = add_backlog(stream, batch.data + n, batch.size - (size_t)n);
-    if (rc == 0 && overflow != NULL) {
+    if (rc == 0 && overflow != nullptr) {
         rc = add_backlog(stream, overflow, overflow_size);
     }
     free(overflow);
@@ -265,14 +265,14 @@ ssize_t psk_stream_write(struct psk_stream *stream,
     for (size_t i = 0; i < n_parts; i++) {
         total += parts[i].iov_len;
     }
-    assert(total > 0 && stream->backlog == NULL);
+    assert(total > 0 && stream->backlog == nullptr);
     size = total <= BATCH_SIZE ? total : BATCH_SIZE - BATCH_SIZE % RECORD_SIZE;
     /* A small batch lies where the stack is in use. */
     stream->batch =
         (struct batch){ space + BATCH_SIZE - size, 0, size + BATCH_OVERHEAD };
     rc = protect(stream, parts, size);
     batch = stream->batch;
-    stream->batch.data = NULL;
+    stream->batch.data = nullptr;
     if (rc == 0) {
         rc = send_batch(stream, batch, size < total);
     }
@@ -302,13 +302,13 @@ static SSL_SESSION *make_session(const struct psk_stream *stream,
 {
     SSL_SESSION *session = SSL_SESSION_new();
 
-    if (session != NULL &&
+    if (session != nullptr &&
         (SSL_SESSION_set1_master_key(session, stream->key,
                                      sizeof stream->key) != 1 ||
          SSL_SESSION_set_cipher(session, cipher) != 1 ||
          SSL_SESSION_set_protocol_version(session, TLS1_3_VERSION) != 1)) {
         SSL_SESSION_free(session);
-        return NULL;
+        return nullptr;
     }
     return session;
 }
@@ -326,7 +326,7 @@ static int offer_key(SSL *ssl,
     *ret_identity = stream->identity;
     *ret_size = sizeof stream->identity;
     *ret_session = make_session(stream, stream->cipher);
-    return *ret_session != NULL;
+    return *ret_session != nullptr;
 }
 
 /* SSL_psk_find_session_cb_func, for a server, which has chosen its cipher */
@@ -338,12 +338,12 @@ static int find_key(SSL *ssl,
     const struct psk_stream *stream = SSL_get_app_data(ssl);
     const SSL_CIPHER *cipher = SSL_get_pending_cipher(ssl);
 
-    *ret_session = NULL;
-    if (cipher != NULL && size == sizeof stream->identity &&
+    *ret_session = nullptr;
+    if (cipher != nullptr && size == sizeof stream->identity &&
         memcmp(identity, stream->identity, size) == 0) {
         *ret_session = make_session(stream, cipher);
     }
-    return *ret_session != NULL;
+    return *ret_session != nullptr;
 }
 
 /* A client trusts no certificate, so a server cannot do without the key. */
@@ -396,18 +396,18 @@ static const SSL_CIPHER *choose_cipher(uint8_t of_server)
     const STACK_OF(SSL_CIPHER) *ciphers = SSL_CTX_get_ciphers(shared.context);
     uint8_t usable =
         (shared.ciphers & of_server) != 0 ? of_server : shared.ciphers;
-    const SSL_CIPHER *chosen = NULL;
+    const SSL_CIPHER *chosen = nullptr;
 
     for (int i = 0; i < sk_SSL_CIPHER_num(ciphers); i++) {
         const SSL_CIPHER *cipher = sk_SSL_CIPHER_value(ciphers, i);
 
         if ((cipher_bit(cipher) & usable) != 0 &&
-            (chosen == NULL ||
+            (chosen == nullptr ||
              strcmp(SSL_CIPHER_get_name(cipher), PREFERRED_CIPHER) == 0)) {
             chosen = cipher;
         }
     }
-    assert(chosen != NULL); /* configure() has found one */
+    assert(chosen != nullptr); /* configure() has found one */
     return chosen;
 }
 
@@ -431,13 +431,13 @@ static void set_up_once(void)
 {
     shared.context = SSL_CTX_new(TLS_method());
     shared.method = BIO_meth_new(BIO_TYPE_SOURCE_SINK, "psk_stream");
-    if (shared.context == NULL || shared.method == NULL ||
+    if (shared.context == nullptr || shared.method == nullptr ||
         !configure(shared.context) ||
         BIO_meth_set_write(shared.method, write_bio) != 1 ||
         BIO_meth_set_read(shared.method, read_bio) != 1 ||
         BIO_meth_set_ctrl(shared.method, control_bio) != 1) {
         SSL_CTX_free(shared.context);
-        shared.context = NULL;
+        shared.context = nullptr;
     }
     ERR_clear_error();
 }
@@ -447,7 +447,7 @@ static bool set_up(void)
     static pthread_once_t once = PTHREAD_ONCE_INIT;
 
     (void)pthread_once(&once, set_up_once);
-    return shared.context != NULL;
+    return shared.context != nullptr;
 }
 
 uint8_t psk_stream_ciphers(void)
@@ -461,7 +461,7 @@ static bool become_client(SSL *ssl, const SSL_CIPHER *cipher)
     static char host[] = IDENTITY_HOST;
 
     SSL_set_connect_state(ssl);
-    SSL_set_verify(ssl, SSL_VERIFY_PEER, NULL);
+    SSL_set_verify(ssl, SSL_VERIFY_PEER, nullptr);
     return SSL_set_tlsext_host_name(ssl, host) == 1 &&
            SSL_set_ciphersuites(ssl, SSL_CIPHER_get_name(cipher)) == 1;
 }
@@ -471,8 +471,8 @@ static bool set_up_ssl(struct psk_stream *stream, bool is_server)
     BIO *bio;
 
     stream->ssl = SSL_new(shared.context);
-    bio = stream->ssl != NULL ? BIO_new(shared.method) : NULL;
-    if (bio == NULL) {
+    bio = stream->ssl != nullptr ? BIO_new(shared.method) : nullptr;
+    if (bio == nullptr) {
         return false;
     }
     BIO_set_data(bio, stream);
@@ -492,26 +492,26 @@ struct psk_stream *psk_stream_new(
     uint8_t ciphers,
     bool is_server)
 {
-    struct psk_stream *stream = set_up() ? calloc(1, sizeof *stream) : NULL;
+    struct psk_stream *stream = set_up() ? calloc(1, sizeof *stream) : nullptr;
 
-    if (stream == NULL) {
-        return NULL;
+    if (stream == nullptr) {
+        return nullptr;
     }
     stream->fd = fd;
-    stream->cipher = is_server ? NULL : choose_cipher(ciphers);
+    stream->cipher = is_server ? nullptr : choose_cipher(ciphers);
     memcpy(stream->identity, identity, sizeof stream->identity);
     memcpy(stream->key, key, sizeof stream->key);
     if (!set_up_ssl(stream, is_server)) {
         ERR_clear_error();
         psk_stream_free(stream);
-        return NULL;
+        return nullptr;
     }
     return stream;
 }
 
 void psk_stream_free(struct psk_stream *stream)
 {
-    if (stream != NULL) {
+    if (stream != nullptr) {
         SSL_free(stream->ssl);
         free(stream->backlog);
         explicit_bzero(stream->key, sizeof stream->key);

@@ -20,7 +20,7 @@ bool role_is_name(const char *text)
     size_t n = 0;
 
     while (isalnum((unsigned char)text[n]) ||
-           (n > 0 && text[n] != '\0' && strchr("-_.", text[n]) != NULL)) {
+           (n > 0 && text[n] != '\0' && strchr("-_.", text[n]) != nullptr)) {
         n++;
     }
     return n > 0 && n < ROLE_NAME_SIZE && text[n] == '\0';
@@ -45,7 +45,7 @@ static int parse_client(const char *text, struct role *role)
         strspn(id, "0123456789abcdef") != ID_DIGITS) {
         return -EINVAL;
     }
-    role->id = strtoull(id, NULL, 16);
+    role->id = strtoull(id, nullptr, 16);
     return role->id != 0 ? take_name(text, length, role) : -EINVAL;
 }
 

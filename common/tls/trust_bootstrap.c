@@ -22,26 +22,26 @@ static X509 *find_authority(STACK_OF(X509) * chain, const uint8_t *fingerprint)
     for (int i = 0; i < sk_X509_num(chain); i++) {
         X509 *certificate = sk_X509_value(chain, i);
 
-        if (X509_digest(certificate, EVP_sha256(), digest, NULL) == 1 &&
+        if (X509_digest(certificate, EVP_sha256(), digest, nullptr) == 1 &&
             memcmp(digest, fingerprint, AUTHORITY_FINGERPRINT_SIZE) == 0) {
             return certificate;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static int trust(X509 *authority, struct identity **ret_identity)
 {
     BIO *text = BIO_new(BIO_s_mem());
-    char *pem = NULL;
+    char *pem = nullptr;
     int rc = -ENOMEM;
 
-    if (text != NULL && pem_put_certificate(text, authority) == 0) {
+    if (text != nullptr && pem_put_certificate(text, authority) == 0) {
         pem = pem_take_text(text);
     } else {
         (void)BIO_free(text);
     }
-    if (pem != NULL) {
+    if (pem != nullptr) {
         rc = identity_new_anonymous(pem, ret_identity);
     }
     free(pem);
@@ -56,11 +56,11 @@ static int handshake(BIO *bio,
                      struct identity **ret_identity,
                      struct errmsg *msg)
 {
-    SSL *ssl = NULL;
+    SSL *ssl = nullptr;
     X509 *authority;
 
     (void)BIO_get_ssl(bio, &ssl);
-    if (ssl == NULL || BIO_set_conn_hostname(bio, address) != 1) {
+    if (ssl == nullptr || BIO_set_conn_hostname(bio, address) != 1) {
         return -ENOMEM;
     }
     if (BIO_do_connect_retry(bio, TIMEOUT_S, POLL_MS) != 1) {
@@ -71,7 +71,7 @@ static int handshake(BIO *bio,
         return -EHOSTUNREACH;
     }
     authority = find_authority(SSL_get_peer_cert_chain(ssl), fingerprint);
-    if (authority == NULL) {
+    if (authority == nullptr) {
         errmsg_set(msg,
                    "%s belongs to another cluster: its certificate authority "
                    "does not match the join token",
@@ -88,16 +88,16 @@ int trust_bootstrap(const char *address,
 {
     static const unsigned char protocols[] = "\2h2"; /* gRPC's */
     SSL_CTX *context = SSL_CTX_new(TLS_client_method());
-    BIO *bio = NULL;
+    BIO *bio = nullptr;
     int rc = -ENOMEM;
 
-    if (context != NULL &&
+    if (context != nullptr &&
         SSL_CTX_set_min_proto_version(context, TLS1_3_VERSION) == 1 &&
         SSL_CTX_set_alpn_protos(context, protocols, sizeof protocols - 1) ==
             0) {
         bio = BIO_new_ssl_connect(context);
     }
-    if (bio != NULL) {
+    if (bio != nullptr) {
         rc = handshake(bio, address, fingerprint, ret_identity, msg);
     }
     BIO_free_all(bio);

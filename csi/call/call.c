@@ -92,7 +92,7 @@ int call_enter(struct call *call)
         return call_fail_system(call, errno, "open", path);
     }
     if (fd < 0 || !is_on_gabion(fd) ||
-        local_path_translate(path, &local, NULL) != 0 ||
+        local_path_translate(path, &local, nullptr) != 0 ||
         local.hosts[0] == '\0') {
         return CALL_FAIL(call, -EBUSY,
                          "%s is not a directory on a Gabion mount: start the "

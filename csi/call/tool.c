@@ -61,7 +61,7 @@ static int describe_failure(struct call *call, int status, int errors)
     }
     text[size - 1] = '\0';
     line = strrchr(text, '\n');
-    rc = failure_parse(line != NULL ? line + 1 : text, &call->msg);
+    rc = failure_parse(line != nullptr ? line + 1 : text, &call->msg);
     /* For the services, these would be statements about a volume. */
     if (rc == -ENOENT || rc == -EEXIST) {
         return rc == -ENOENT ? -ENODATA : -EIO;
@@ -79,7 +79,7 @@ static int parse_output(struct call *call, int fd, json_t **ret_output)
         return CALL_FAIL(call, -EIO, "cannot read the output of gabion");
     }
     *ret_output = tool_keep_json(call, json_loadb(text, size, 0, &error));
-    return *ret_output != NULL
+    return *ret_output != nullptr
                ? 0
                : CALL_FAIL(call, -EIO, "gabion has printed invalid JSON: %s",
                            error.text);
@@ -93,8 +93,8 @@ int tool_run(struct call *call, const char *const *words, json_t **ret_output)
     int status;
     int rc;
 
-    assert(call->hosts != NULL);
-    for (; *words != NULL; words++) {
+    assert(call->hosts != nullptr);
+    for (; *words != nullptr; words++) {
         assert(n <= WORDS_MAX);
         argv[n++] = *words;
     }
@@ -118,5 +118,6 @@ int tool_run(struct call *call, const char *const *words, json_t **ret_output)
     if (status != 0) {
         return describe_failure(call, status, outputs.err);
     }
-    return ret_output != NULL ? parse_output(call, outputs.out, ret_output) : 0;
+    return ret_output != nullptr ? parse_output(call, outputs.out, ret_output)
+                                 : 0;
 }

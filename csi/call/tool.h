@@ -22,7 +22,7 @@ MUST_CHECK int tool_run(struct call *call,
                         json_t **ret_output);
 
 #define TOOL_RUN(call, ...) \
-    tool_run(call, (const char *const[]){ __VA_ARGS__, NULL }, NULL)
+    tool_run(call, (const char *const[]){ __VA_ARGS__, nullptr }, nullptr)
 
 /* The operand for a path below the driver's directory. It is in the arena. */
 const char *tool_path(struct call *call, const char *path);

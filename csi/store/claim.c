@@ -78,7 +78,7 @@ static int read_record(struct call *call,
     if (size < 0) {
         return call_fail_system(call, (int)-size, "read", path);
     }
-    if (json_unpack(tool_keep_json(call, json_loadb(text, size, 0, NULL)),
+    if (json_unpack(tool_keep_json(call, json_loadb(text, size, 0, nullptr)),
                     "{s:I, s:o, s:s, s:s}", "bytes", &quota_size, "parameters",
                     &ret_claim->parameters, "from_snapshot",
                     &ret_claim->from_snapshot, "from_volume",
@@ -168,7 +168,7 @@ int claim_open_volume(struct call *call, const char *id)
     struct claim claim;
     int rc;
 
-    if (path == NULL && id[0] == '/') {
+    if (path == nullptr && id[0] == '/') {
         return CALL_FAIL(
             call, -ENOENT,
             "'%.128s' is not a volume: give a plain path of at most "
@@ -319,7 +319,7 @@ int claim_create(struct call *call, const struct claim *claim)
 int claim_resize(struct call *call, struct claim *claim, int64_t size)
 {
     int rc =
-        parameters_set_quota(call, NULL, id_to_path(call, claim->id), size);
+        parameters_set_quota(call, nullptr, id_to_path(call, claim->id), size);
 
     if (rc != 0) {
         return rc;

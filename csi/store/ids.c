@@ -24,7 +24,7 @@ static bool is_plain(const char *name)
 static bool has_controls(const char *text, const char *allowed)
 {
     for (const unsigned char *c = (const void *)text; *c != '\0'; c++) {
-        if (((*c < ' ' || *c == 0x7f) && strchr(allowed, *c) == NULL) ||
+        if (((*c < ' ' || *c == 0x7f) && strchr(allowed, *c) == nullptr) ||
             (*c == 0xc2 && c[1] >= 0x80 && c[1] <= 0x9f)) {
             return true;
         }
@@ -74,7 +74,7 @@ static bool is_existing_directory(const char *id)
         has_controls(id, "") || path_is_within(id, "/" CLAIMS)) {
         return false;
     }
-    for (const char *slash = id; slash != NULL;
+    for (const char *slash = id; slash != nullptr;
          slash = strchr(slash + 1, '/')) {
         size_t n = strcspn(slash + 1, "/");
 
@@ -94,7 +94,7 @@ const char *id_to_path(struct call *call, const char *id)
         return arena_printf(&call->arena, CLAIMS "/%s/" CLAIM_DATA, id);
     }
     return is_existing_directory(id) ? arena_strdup(&call->arena, id + 1)
-                                     : NULL;
+                                     : nullptr;
 }
 
 char *id_from_path(struct call *call, const char *path)
@@ -106,9 +106,10 @@ char *id_from_path(struct call *call, const char *path)
         size_t n = strcspn(name, "/");
         char *id = arena_copy(&call->arena, name, n);
 
-        return id_is_claim(id) && strcmp(name + n, "/" CLAIM_DATA) == 0 ? id
-                                                                        : NULL;
+        return id_is_claim(id) && strcmp(name + n, "/" CLAIM_DATA) == 0
+                   ? id
+                   : nullptr;
     }
     return is_existing_directory(path) ? arena_strdup(&call->arena, path)
-                                       : NULL;
+                                       : nullptr;
 }

@@ -65,8 +65,8 @@ int parameters_parse(struct call *call,
                  ? 0
                  : add(call, pairs[i], parameters);
     }
-    if (rc == 0 && value_of(parameters, "coldAfter") != NULL &&
-        value_of(parameters, "coldPolicy") == NULL) {
+    if (rc == 0 && value_of(parameters, "coldAfter") != nullptr &&
+        value_of(parameters, "coldPolicy") == nullptr) {
         rc = CALL_FAIL(call, -EINVAL,
                        "the parameter coldAfter needs coldPolicy");
     }
@@ -99,17 +99,17 @@ int parameters_set_policy(struct call *call,
     const char *after = value_of(parameters, "coldAfter");
     int rc;
 
-    if (hot == NULL && cold == NULL) {
+    if (hot == nullptr && cold == nullptr) {
         return 0;
     }
-    rc = hot == NULL ? read_inherited_hot(call, &hot) : 0;
+    rc = hot == nullptr ? read_inherited_hot(call, &hot) : 0;
     if (rc != 0) {
         return rc;
     }
     /* The first NULL ends the command. */
     return TOOL_RUN(call, "policy", tool_path(call, path), hot, "-R",
-                    cold != NULL ? "--cold" : NULL, cold,
-                    after != NULL ? "--after" : NULL, after);
+                    cold != nullptr ? "--cold" : nullptr, cold,
+                    after != nullptr ? "--after" : nullptr, after);
 }
 
 int parameters_set_trash(struct call *call,
@@ -118,9 +118,10 @@ int parameters_set_trash(struct call *call,
 {
     const char *keep = value_of(parameters, "trash");
 
-    return keep == NULL ? 0
-                        : TOOL_RUN(call, "trash", "set", tool_path(call, path),
-                                   "--keep", keep, "--yes");
+    return keep == nullptr
+               ? 0
+               : TOOL_RUN(call, "trash", "set", tool_path(call, path), "--keep",
+                          keep, "--yes");
 }
 
 int parameters_set_quota(struct call *call,
@@ -132,5 +133,5 @@ int parameters_set_quota(struct call *call,
 
     return TOOL_RUN(call, "quota", "set", tool_path(call, path), "--bytes",
                     arena_printf(&call->arena, "%" PRId64, size),
-                    files != NULL ? "--files" : NULL, files);
+                    files != nullptr ? "--files" : nullptr, files);
 }

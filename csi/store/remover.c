@@ -55,7 +55,7 @@ static void close_claims(struct call *call)
 static int64_t step(void *context)
 {
     const struct remover_thread *thread = context;
-    struct dirent **entries = NULL;
+    struct dirent **entries = nullptr;
     int64_t delay_ms = IDLE_MS;
     struct call call;
     int n = 0;
@@ -63,7 +63,8 @@ static int64_t step(void *context)
     call_init(&call, thread->driver);
     if (call_enter(&call) == 0) {
         close_claims(&call);
-        n = scandirat(call.directory, CLAIMS_PENDING, &entries, NULL, NULL);
+        n = scandirat(call.directory, CLAIMS_PENDING, &entries, nullptr,
+                      nullptr);
     }
     call_close(&call);
     for (int i = 0; i < n; i++) {

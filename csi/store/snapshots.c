@@ -17,7 +17,7 @@ static char *volume_at(struct call *call, const char *path)
 {
     return path_is_within(path, call->cluster_path)
                ? id_from_path(call, path + strlen(call->cluster_path))
-               : NULL;
+               : nullptr;
 }
 
 /* An id must not change, so it has the path from when the snapshot was taken.
@@ -39,10 +39,10 @@ static bool parse(struct call *call,
         return false;
     }
     volume = volume_at(call, original_path);
-    if (volume == NULL) {
+    if (volume == nullptr) {
         volume = volume_at(call, path); /* it has been moved here */
     }
-    if (volume == NULL) {
+    if (volume == nullptr) {
         return false;
     }
     *ret_snapshot =
@@ -70,7 +70,7 @@ int snapshots_list(struct call *call,
                    struct snapshot **ret_snapshots,
                    size_t *ret_n)
 {
-    const char *const words[] = { "snapshot", "list", NULL };
+    const char *const words[] = { "snapshot", "list", nullptr };
     struct snapshot *snapshots;
     json_t *output;
     json_t *list;
@@ -119,7 +119,7 @@ int snapshots_take(struct call *call,
 {
     const char *const words[] = { "snapshot", "create",
                                   tool_path(call, id_to_path(call, volume)),
-                                  name, NULL };
+                                  name, nullptr };
     json_t *output;
     int rc;
 

@@ -30,7 +30,7 @@ static int push(struct walk *walk, const char *name)
     size_t size = strlen(name) + 1;
     struct step *step = calloc(1, sizeof *step + size);
 
-    if (step == NULL) {
+    if (step == nullptr) {
         return -ENOMEM;
     }
     memcpy(step->name, name, size);
@@ -78,7 +78,7 @@ static int remove_or_push(struct walk *walk, const char *name)
 /* Remove the files of the current directory, and push its subdirectories. */
 static int clear(struct walk *walk)
 {
-    LOCAL_DIR(dir, walk->fd, NULL);
+    LOCAL_DIR(dir, walk->fd, nullptr);
     int rc = 0;
 
     while (rc == 0 && local_dir_next(&dir)) {
@@ -123,10 +123,10 @@ int tree_removal_run(int parent, const char *name)
     if (rc == 0) {
         rc = push(&walk, name);
     }
-    while (rc == 0 && walk.top != NULL) {
+    while (rc == 0 && walk.top != nullptr) {
         rc = walk.top->is_entered ? leave(&walk) : enter(&walk);
     }
-    while (walk.top != NULL) {
+    while (walk.top != nullptr) {
         pop(&walk);
     }
     if (walk.fd >= 0) {

@@ -75,7 +75,7 @@ static int take_backup(const struct tree_call *call, struct errmsg *msg)
     const uint32_t *keep_s = call->request;
     char keep[32];
     const char *words[] = { call->operands[0],
-                            call->identity != NULL ? call->identity : "",
+                            call->identity != nullptr ? call->identity : "",
                             keep };
     struct tree_call passed = *call;
     int rc = 0;

@@ -109,7 +109,7 @@ static int take_host_word(struct tree_call *call,
 {
     char *value = strchr(word, '=');
 
-    if (value == NULL) {
+    if (value == nullptr) {
         return argument_add_seeds(call, "cluster create", word, msg);
     }
     *value++ = '\0';
@@ -140,11 +140,11 @@ static int parse_hosts(struct tree_call *call,
     if (call->n_operands == 0) {
         return 0;
     }
-    if (strchr(text, '=') == NULL) {
+    if (strchr(text, '=') == nullptr) {
         return argument_add_seeds(call, "cluster create", text, msg);
     }
     range->first = call->n_seeds;
-    while (rc == 0 && rest != NULL) {
+    while (rc == 0 && rest != nullptr) {
         rc = take_host_word(call, strsep(&rest, ","), &range->properties, msg);
     }
     range->end = call->n_seeds;
@@ -169,7 +169,7 @@ static struct create_host describe_host(const struct request *request,
                                              : 1;
     struct create_host host = { 0 };
 
-    for (; range != NULL; range = range->next) {
+    for (; range != nullptr; range = range->next) {
         if (range->first <= index && index < range->end) {
             host = range->properties;
         }

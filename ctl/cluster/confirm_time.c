@@ -26,7 +26,7 @@ static int send_to_nodes(const struct tree_call *call,
         if (status->nodes[i].up) {
             rc = CALL_CONFIRM_TIME(
                 TO_NODE(call->rpc, map->id, &map->nodes[i], ROUTE_COMMAND_MS),
-                NULL, .time_ms = boot_ms + clock_boot_ms());
+                nullptr, .time_ms = boot_ms + clock_boot_ms());
             has_succeeded |= rc == 0;
         }
     }

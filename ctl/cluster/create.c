@@ -74,7 +74,7 @@ static int choose_policy(const struct create_plan *plan,
         n += plan->hosts[i].n_disks;
     }
     *ret_choice = (struct policy_choice){ .policy = policy_choice_default(n) };
-    if (plan->policy == NULL) {
+    if (plan->policy == nullptr) {
         return plan->nines > 0 ? choose_by_nines(plan, n, ret_choice, msg) : 0;
     }
     rc = policy_parse(plan->policy, &k, &m, msg);
@@ -136,7 +136,7 @@ int create_conf(const char *path,
     }
     policy_print_full(choice.policy, policy);
     file = fopen(path, "wxe");
-    if (file != NULL) {
+    if (file != nullptr) {
         (void)fprintf(file, "[cluster]\nid = %016" PRIx64 "\npolicy = %s\n", id,
                       policy);
         if (plan->nines > 0) {
@@ -152,14 +152,14 @@ int create_conf(const char *path,
             errmsg_set(msg, "cannot write %s: %s", path, err_text(rc));
         }
     }
-    if (file == NULL || fclose(file) != 0) {
+    if (file == nullptr || fclose(file) != 0) {
         rc = -errno;
         errmsg_set(msg, "cannot write %s: %s", path, err_text(rc));
     }
     if (rc == 0) {
         rc = cluster_map_load(path, ret_map, msg);
     }
-    if (rc != 0 && file != NULL) {
+    if (rc != 0 && file != nullptr) {
         (void)unlink(path);
     }
     return rc;
@@ -205,7 +205,7 @@ static int issue_first(const struct host_setup *setup,
                        struct errmsg *msg)
 {
     const struct role admin = { .kind = ROLE_ADMIN, .name = "root" };
-    struct authority *authority = NULL;
+    struct authority *authority = nullptr;
     int rc = authority_create(path, msg);
 
     if (rc == 0) {
@@ -241,13 +241,14 @@ static bool find_path(const char *dir, size_t index, char *ret_path)
     char name[64];
 
     if (index < N_CLUSTER_FILES) {
-        return node_files_path(dir, cluster_files[index], ret_path, NULL) == 0;
+        return node_files_path(dir, cluster_files[index], ret_path, nullptr) ==
+               0;
     }
     index -= N_CLUSTER_FILES;
     (void)snprintf(name, sizeof name,
                    index % 2 == 0 ? "node-%zu.pem" : "storaged-%zu.conf",
                    index / 2 + 1);
-    return node_files_path(dir, name, ret_path, NULL) == 0;
+    return node_files_path(dir, name, ret_path, nullptr) == 0;
 }
 
 /* Write all files but cluster.conf. A failure removes those that are new, so
@@ -292,7 +293,7 @@ struct node_space create_measure(const char *path)
     while (stat(parent, &status) != 0 || statvfs(parent, &space) != 0) {
         char *slash = strrchr(parent, '/');
 
-        if (slash == NULL || parent[1] == '\0') {
+        if (slash == nullptr || parent[1] == '\0') {
             return (struct node_space){ .is_known = false };
         }
         slash[slash == parent] = '\0';
@@ -388,7 +389,7 @@ int create_cluster(const struct create_plan *plan,
     char conf[NODE_FILES_PATH_SIZE];
     struct node_space disks[HOST_DISKS_MAX] = { 0 };
     struct create_plan measured = *plan;
-    struct cluster_map *map = NULL;
+    struct cluster_map *map = nullptr;
     int rc = host_setup_check(setup, 1, plan->hosts[0].n_disks, msg);
 
     if (rc == 0 && mkdir(dir, 0755) != 0 && errno != EEXIST) {
@@ -427,7 +428,7 @@ int create_identity(const char *path,
                     const char *target,
                     struct errmsg *msg)
 {
-    struct authority *authority = NULL;
+    struct authority *authority = nullptr;
     int rc = authority_load(path, &authority, msg);
 
     if (rc == 0) {

@@ -47,7 +47,7 @@ static int mounts_list(const struct tree_call *call, struct errmsg *msg)
     } else {
         mount_list_print(list, call->file);
     }
-    gabion__list_mounts_reply__free_unpacked(list, NULL);
+    gabion__list_mounts_reply__free_unpacked(list, nullptr);
     return 0;
 }
 
@@ -114,13 +114,13 @@ static bool have_ended(const struct tree_call *call,
     Gabion__ListMountsReply *list;
     bool is_listed = false;
 
-    if (fetch(call, &list, NULL) != 0) {
+    if (fetch(call, &list, nullptr) != 0) {
         return false;
     }
     for (size_t i = 0; i < list->n_mount; i++) {
         is_listed = is_listed || is_victim(victims, list->mount[i]->session);
     }
-    gabion__list_mounts_reply__free_unpacked(list, NULL);
+    gabion__list_mounts_reply__free_unpacked(list, nullptr);
     return !is_listed;
 }
 
@@ -145,7 +145,7 @@ static void print_evicted(const struct tree_call *call,
                           const struct victims *victims)
 {
     bool json = call->json;
-    json_t *ids = json ? json_array() : NULL;
+    json_t *ids = json ? json_array() : nullptr;
 
     for (size_t i = 0; i < victims->n; i++) {
         const Gabion__MountInfo *mount = victims->mounts[i];
@@ -193,7 +193,7 @@ static int mounts_evict(const struct tree_call *call, struct errmsg *msg)
     if (rc == 0) {
         print_evicted(call, &victims);
     }
-    gabion__list_mounts_reply__free_unpacked(list, NULL);
+    gabion__list_mounts_reply__free_unpacked(list, nullptr);
     return rc;
 }
 

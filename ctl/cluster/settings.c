@@ -48,7 +48,7 @@ static int settings_get(const struct tree_call *call, struct errmsg *msg)
         }
         is_named[setting] = true;
     }
-    object = call->json ? json_object() : NULL;
+    object = call->json ? json_object() : nullptr;
     for (int i = CLUSTER_SETTING_FIRST; i <= CLUSTER_SETTING_LAST; i++) {
         Gabion__Setting setting = (Gabion__Setting)i;
         uint64_t value = cluster_setting_get(call->map, setting);

@@ -91,7 +91,7 @@ static const char *why_manual(const struct cluster_map *map)
     if (map->manual_shards) {
         return "because of the setting manual_shards";
     }
-    return map->has_manual_slots ? "until gabion shards rebalance" : NULL;
+    return map->has_manual_slots ? "until gabion shards rebalance" : nullptr;
 }
 
 static void print_list(const struct cluster_map *map,
@@ -115,7 +115,7 @@ static void print_list(const struct cluster_map *map,
         print_ranges(map, shard, file);
     }
     slot_balance_print_moves(map, file);
-    if (why_manual(map) != NULL) {
+    if (why_manual(map) != nullptr) {
         (void)fprintf(file, "automatic moves: off, %s\n", why_manual(map));
     }
 }
@@ -132,7 +132,7 @@ static json_t *list_json(const struct cluster_map *map, const uint64_t *inodes)
                               json_uint(inodes[slot])));
     }
     return json_pack("{s:o, s:b, s:o, s:o}", "shards", json_uint(map->n_shards),
-                     "automatic", why_manual(map) == NULL, "slots_to_move",
+                     "automatic", why_manual(map) == nullptr, "slots_to_move",
                      json_uint(cluster_slots_count_pending(map)), "slots",
                      slots);
 }
@@ -162,10 +162,10 @@ static bool is_purging(struct rpc_client *rpc, const struct cluster_map *map)
     for (uint32_t i = 0; i < map->n_shards && !is; i++) {
         Gabion__ShardStatsReply *stats;
 
-        if (CALL_SHARD_STATS(TO_SHARD(rpc, map, i, NULL), &stats,
+        if (CALL_SHARD_STATS(TO_SHARD(rpc, map, i, nullptr), &stats,
                              .by_slot = false) == 0) {
             is = stats->moving != 0;
-            gabion__shard_stats_reply__free_unpacked(stats, NULL);
+            gabion__shard_stats_reply__free_unpacked(stats, nullptr);
         }
     }
     return is;
@@ -186,20 +186,20 @@ static int await_moves(const struct tree_call *call,
     while ((rc = newest_map(call->rpc, &map)) == 0 &&
            ((n = cluster_slots_count_pending(map)) > 0 ||
             map->version < version || is_purging(call->rpc, map))) {
-        if (file != NULL && n != n_printed) {
+        if (file != nullptr && n != n_printed) {
             slot_balance_print_moves(map, file);
             n_printed = n;
             hint_ms = clock_mono_ms() + HINT_MS;
-        } else if (file != NULL && clock_mono_ms() >= hint_ms) {
+        } else if (file != nullptr && clock_mono_ms() >= hint_ms) {
             (void)fputs("still moving: a move needs a leader in both shards "
                         "and disk space at the target, see gabion status\n",
                         file);
             hint_ms = INT64_MAX;
         }
         (void)fflush(file);
-        (void)nanosleep(&(struct timespec){ .tv_nsec = POLL_NS }, NULL);
+        (void)nanosleep(&(struct timespec){ .tv_nsec = POLL_NS }, nullptr);
     }
-    if (rc == 0 && file != NULL) {
+    if (rc == 0 && file != nullptr) {
         (void)fprintf(file, "all slots are in place, in %zu shards.\n",
                       map->n_shards);
     }
@@ -211,7 +211,7 @@ static int await_moves(const struct tree_call *call,
 static int shards_wait(const struct tree_call *call, struct errmsg *msg)
 {
     bool json = call->json;
-    int rc = await_moves(call, 0, json ? NULL : call->file);
+    int rc = await_moves(call, 0, json ? nullptr : call->file);
 
     (void)msg;
     if (rc == 0 && json) {
@@ -256,7 +256,7 @@ static int plan_growth(const char *word,
 static bool assign_range(char *range, uint8_t shard, struct target *target)
 {
     const char *from = strsep(&range, "-");
-    const char *to = range != NULL ? range : from;
+    const char *to = range != nullptr ? range : from;
     uint64_t first;
     uint64_t last;
 
@@ -283,10 +283,10 @@ static int plan_move(const char *slots,
         return -EINVAL;
     }
     copy = strdup(slots);
-    if (copy == NULL) {
+    if (copy == nullptr) {
         return -ENOMEM;
     }
-    for (char *rest = copy; is_valid && rest != NULL;) {
+    for (char *rest = copy; is_valid && rest != nullptr;) {
         is_valid = assign_range(strsep(&rest, ","), (uint8_t)shard, target);
     }
     free(copy);
@@ -425,7 +425,7 @@ static int shards_change(const struct tree_call *call, struct errmsg *msg)
     }
     if (!tree_call_has(call, "dry-run") && !tree_call_has(call, "no-wait")) {
         rc = await_moves(call, call->map->version + summary.is_change,
-                         call->json ? NULL : call->file);
+                         call->json ? nullptr : call->file);
     }
     if (rc == 0 && call->json) {
         json_print(json_pack("{s:o, s:o, s:o}", "shards",

@@ -52,7 +52,7 @@ static void publish(struct dashboard *dashboard, json_t *view)
 {
     char *text = json_format(view);
 
-    if (text != NULL) {
+    if (text != nullptr) {
         web_server_publish(dashboard->server, text);
     }
 }
@@ -60,7 +60,7 @@ static void publish(struct dashboard *dashboard, json_t *view)
 static int save_history(struct dashboard *dashboard, struct errmsg *msg)
 {
     dashboard->save_due_ms = clock_mono_ms() + SAVE_PERIOD_MS;
-    return dashboard->options->history != NULL
+    return dashboard->options->history != nullptr
                ? history_save(&dashboard->history, dashboard->options->history,
                               dashboard->history_cluster, msg)
                : 0;
@@ -88,7 +88,7 @@ static int check_cluster(struct dashboard *dashboard,
 static int refresh(struct dashboard *dashboard, struct errmsg *msg)
 {
     struct history *history = &dashboard->history;
-    struct sample *now = NULL;
+    struct sample *now = nullptr;
     int rc = sample_take(&dashboard->sampler, dashboard->last, &now, msg);
 
     if (rc == 0) {
@@ -120,7 +120,7 @@ static int64_t step(void *context)
     struct dashboard *dashboard = context;
     struct errmsg msg = { "" };
 
-    if (dashboard->last != NULL &&
+    if (dashboard->last != nullptr &&
         clock_mono_ms() <
             dashboard->last->mono_ms + least_pause_ms(dashboard->last)) {
         return 0;
@@ -160,15 +160,15 @@ static int set_up_server(const struct dashboard_options *options,
         .on_read = wake,
     };
     struct errmsg why = { "out of memory" };
-    char *address = NULL;
-    int rc = config_parse_listen(options->listen != NULL ? options->listen
-                                                         : "127.0.0.1",
+    char *address = nullptr;
+    int rc = config_parse_listen(options->listen != nullptr ? options->listen
+                                                            : "127.0.0.1",
                                  DASHBOARD_PORT, &address, &why);
 
     config.listen = address;
     if (rc != 0) {
         errmsg_set(msg, "--listen: %s", why.text);
-    } else if (dashboard == NULL) {
+    } else if (dashboard == nullptr) {
         rc = web_server_check(&config, msg);
     } else {
         config.context = dashboard;
@@ -180,7 +180,7 @@ static int set_up_server(const struct dashboard_options *options,
 
 int dashboard_check(const struct dashboard_options *options, struct errmsg *msg)
 {
-    return set_up_server(options, NULL, msg);
+    return set_up_server(options, nullptr, msg);
 }
 
 int dashboard_choose_token(struct dashboard_options *options,
@@ -190,7 +190,7 @@ int dashboard_choose_token(struct dashboard_options *options,
         getenv(DASHBOARD_TOKEN_VARIABLE); /* NOLINT: one thread */
     uint8_t bytes[DASHBOARD_TOKEN_LENGTH / 2];
 
-    if ((given == NULL || strlen(given) != DASHBOARD_TOKEN_LENGTH ||
+    if ((given == nullptr || strlen(given) != DASHBOARD_TOKEN_LENGTH ||
          encoding_from_hex(given, sizeof bytes, bytes) != 0) &&
         getrandom(bytes, sizeof bytes, 0) != sizeof bytes) {
         errmsg_set(msg, "cannot create the dashboard's token: %s",
@@ -208,7 +208,7 @@ static int start(struct dashboard *dashboard, struct errmsg *msg)
     const struct dashboard_options *options = dashboard->options;
     int rc = history_init(&dashboard->history);
 
-    if (rc == 0 && options->history != NULL) {
+    if (rc == 0 && options->history != nullptr) {
         rc = history_read(&dashboard->history, options->history,
                           &dashboard->history_cluster, msg);
     }

@@ -52,8 +52,8 @@ static const struct {
     enum severity severity;
     const char *text; /* follows the nodes */
 } node_events[N_NODE_EVENTS] = {
-    [NODE_ADDED] = { NULL, SEVERITY_INFO, "joined the cluster map" },
-    [NODE_REMOVED] = { NULL, SEVERITY_INFO, "left the cluster map" },
+    [NODE_ADDED] = { nullptr, SEVERITY_INFO, "joined the cluster map" },
+    [NODE_REMOVED] = { nullptr, SEVERITY_INFO, "left the cluster map" },
     [NODE_DOWN] = { "down", SEVERITY_WARNING, "went down" },
     [NODE_DEAD] = { "dead", SEVERITY_WARNING, "declared dead" },
     [NODE_MAINTENANCE] = { "maintenance", SEVERITY_INFO,
@@ -61,9 +61,9 @@ static const struct {
     [NODE_DRAINING] = { "draining", SEVERITY_INFO, "began to drain" },
     [NODE_EMPTY] = { "empty", SEVERITY_GOOD, "finished draining" },
     [NODE_UP] = { "up", SEVERITY_GOOD, "came up" },
-    [NODE_RESTARTED] = { NULL, SEVERITY_INFO, "restarted" },
-    [NODE_WIPED] = { NULL, SEVERITY_WARNING, "started with an empty disk" },
-    [NODE_DAMAGED] = { NULL, SEVERITY_WARNING, "found damaged blocks" },
+    [NODE_RESTARTED] = { nullptr, SEVERITY_INFO, "restarted" },
+    [NODE_WIPED] = { nullptr, SEVERITY_WARNING, "started with an empty disk" },
+    [NODE_DAMAGED] = { nullptr, SEVERITY_WARNING, "found damaged blocks" },
 };
 
 /* Add the node at index `i` of the newer map to the sets of its events. */
@@ -78,14 +78,14 @@ static void compare_node(const struct comparison *comparison,
     const struct node_status *old_status;
     uint64_t incarnation;
 
-    if (was == NULL) {
+    if (was == nullptr) {
         node_set_add(&sets[NODE_ADDED], status->id);
         return;
     }
     for (size_t event = 0; event < N_NODE_EVENTS; event++) {
         const char *state = node_events[event].state;
 
-        if (state != NULL && strcmp(node->state, state) == 0 &&
+        if (state != nullptr && strcmp(node->state, state) == 0 &&
             strcmp(was->state, state) != 0) {
             node_set_add(&sets[event], status->id);
         }
@@ -117,7 +117,8 @@ static void compare_nodes(const struct comparison *comparison)
         compare_node(comparison, i, sets);
     }
     for (size_t i = 0; i < old_map->n_nodes; i++) {
-        if (sample_find_node(comparison->now, old_map->nodes[i].id) == NULL) {
+        if (sample_find_node(comparison->now, old_map->nodes[i].id) ==
+            nullptr) {
             node_set_add(&sets[NODE_REMOVED], old_map->nodes[i].id);
         }
     }
@@ -136,7 +137,7 @@ static const char *mount_text(const json_t *mount, const char *key)
 {
     const char *text = json_string_value(json_object_get(mount, key));
 
-    return text != NULL ? text : "";
+    return text != nullptr ? text : "";
 }
 
 static bool has_mount(const json_t *mounts, const json_t *mount)
@@ -156,7 +157,7 @@ static void record_mounts(const struct comparison *comparison,
                           const json_t *others,
                           const char *verb)
 {
-    const json_t *last = NULL;
+    const json_t *last = nullptr;
     size_t n = 0;
 
     for (size_t i = 0; i < json_array_size(mounts); i++) {
@@ -180,7 +181,7 @@ static void compare_mounts(const struct comparison *comparison)
     const json_t *before = comparison->before->readings[READING_MOUNTS].value;
     const json_t *now = comparison->now->readings[READING_MOUNTS].value;
 
-    if (before != NULL && now != NULL) {
+    if (before != nullptr && now != nullptr) {
         record_mounts(comparison, now, before, "connected");
         record_mounts(comparison, before, now, "disconnected");
     }
@@ -193,7 +194,7 @@ static size_t count_leaderless(const struct cluster_status *status)
     size_t n = 0;
 
     for (size_t i = 0; i < status->n_shards; i++) {
-        n += status->shards[i].leader == NULL;
+        n += status->shards[i].leader == nullptr;
     }
     return n;
 }
@@ -243,7 +244,7 @@ static void compare_scrub(const struct comparison *comparison)
         const struct node_sample *was =
             sample_find_node(comparison->before, now->status.nodes[i].id);
 
-        has_ended |= was != NULL && was->since_s == now->nodes[i].since_s &&
+        has_ended |= was != nullptr && was->since_s == now->nodes[i].since_s &&
                      now->nodes[i].scrubbed_s > was->scrubbed_s;
     }
     if (has_ended && now->scrub.n_nodes == 0) {
@@ -285,7 +286,7 @@ void events_record(struct history *history,
 {
     const struct comparison comparison = { history, before, now };
 
-    if (before == NULL) {
+    if (before == nullptr) {
         record(&comparison, SEVERITY_INFO, "the dashboard started");
         record_health(&comparison);
         return;

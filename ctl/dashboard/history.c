@@ -25,8 +25,8 @@
 int history_init(struct history *history)
 {
     *history = (struct history){ json_array(), json_array(), json_array() };
-    return history->activity != NULL && history->capacity != NULL &&
-                   history->events != NULL
+    return history->activity != nullptr && history->capacity != nullptr &&
+                   history->events != nullptr
                ? 0
                : -ENOMEM;
 }
@@ -126,7 +126,7 @@ void history_add_sample(struct history *history,
                         const struct sample *before,
                         const struct sample *now)
 {
-    if (before != NULL) {
+    if (before != nullptr) {
         add_activity(history->activity, before, now);
     }
     if (now->total > 0 && now->n_up > 0 && !now->status.lacks_time) {
@@ -206,8 +206,9 @@ static void take_file(struct history *history,
     for (size_t i = 0; i < json_array_size(events); i++) {
         json_t *event = json_array_get(events, i);
 
-        if (json_unpack_ex(event, NULL, JSON_VALIDATE_ONLY, "{s:I, s:s, s:s!}",
-                           "time", "severity", "text") == 0) {
+        if (json_unpack_ex(event, nullptr, JSON_VALIDATE_ONLY,
+                           "{s:I, s:s, s:s!}", "time", "severity",
+                           "text") == 0) {
             (void)json_array_append(history->events, event);
         }
     }
@@ -219,7 +220,7 @@ int history_read(struct history *history,
                  struct errmsg *msg)
 {
     FILE *file = fopen(path, "re");
-    int rc = file != NULL || errno == ENOENT ? 0 : -errno;
+    int rc = file != nullptr || errno == ENOENT ? 0 : -errno;
     const json_t *capacity;
     const json_t *events;
     const char *cluster;
@@ -227,14 +228,14 @@ int history_read(struct history *history,
     json_t *root;
 
     *ret_cluster = 0;
-    if (file == NULL) {
+    if (file == nullptr) {
         errmsg_set(msg, "cannot read %s: %s", path, err_text(rc));
         return rc;
     }
-    root = json_loadf(file, JSON_ALLOW_NUL, NULL);
+    root = json_loadf(file, JSON_ALLOW_NUL, nullptr);
     if (json_unpack(root, "{s:s, s:o, s:o}", FILE_KEY, &cluster, "capacity",
                     &capacity, "events", &events) == 0) {
-        *ret_cluster = strtoull(cluster, NULL, 16);
+        *ret_cluster = strtoull(cluster, nullptr, 16);
         take_file(history, capacity, events);
     } else if (fstat(fileno(file), &st) != 0 || !S_ISREG(st.st_mode) ||
                st.st_size > 0) {
@@ -258,8 +259,9 @@ int history_save(const struct history *history,
                              json_sprintf("%016" PRIx64, cluster), "capacity",
                              history->capacity, "events", history->events);
     char *text = json_dumps(root, JSON_COMPACT);
-    int rc = text != NULL ? fd_replace_file(AT_FDCWD, path, text, strlen(text))
-                          : -ENOMEM;
+    int rc = text != nullptr
+                 ? fd_replace_file(AT_FDCWD, path, text, strlen(text))
+                 : -ENOMEM;
 
     if (rc != 0) {
         errmsg_set(msg, "cannot write %s: %s", path, err_text(rc));

@@ -31,7 +31,8 @@ static int add_user(struct login *login, const char *line, struct errmsg *why)
     const char *colon = strchr(line, ':');
     int rc;
 
-    if (colon == NULL || colon == line || strlen(line) > CREDENTIALS_SIZE_MAX) {
+    if (colon == nullptr || colon == line ||
+        strlen(line) > CREDENTIALS_SIZE_MAX) {
         errmsg_set(why, "expected USER:PASSWORD, of at most %u bytes",
                    CREDENTIALS_SIZE_MAX);
         return -EINVAL;
@@ -59,7 +60,7 @@ static int read_users(struct login *login,
     char *line;
     int rc = 0;
 
-    while (rc == 0 && (line = text_file_next_line(file)) != NULL) {
+    while (rc == 0 && (line = text_file_next_line(file)) != nullptr) {
         const char *text = trim(line);
 
         if (*text != '\0' && *text != '#') {
@@ -108,7 +109,7 @@ bool login_accepts(const struct login *login, const char *authorization)
     bool is_known = false;
     size_t size;
 
-    if (authorization == NULL ||
+    if (authorization == nullptr ||
         strncasecmp(authorization, SCHEME, strlen(SCHEME)) != 0) {
         return false;
     }

@@ -48,9 +48,9 @@ static json_t *read_space(struct query *query)
     size_t n_known = 0;
 
     if (sample->mono_ms >= query->cache->space_due_ms ||
-        (query->before != NULL && sample->n_up != query->before->n_up)) {
+        (query->before != nullptr && sample->n_up != query->before->n_up)) {
         if (cluster_space_query(query->rpc, query->status->map, space) != 0) {
-            return NULL;
+            return nullptr;
         }
         query->cache->space_due_ms = sample->mono_ms + SPACE_PERIOD_MS;
     }
@@ -63,7 +63,7 @@ static json_t *read_space(struct query *query)
     }
     if (n_known == 0 || 2 * n_known < space->n) {
         errmsg_set(&query->failure, "most nodes do not reply");
-        return NULL;
+        return nullptr;
     }
     cluster_space_sum(space, &query->status->map->policy, &sample->total,
                       &sample->available);
@@ -88,7 +88,7 @@ static json_t *read_classes(struct query *query)
 
 static json_t *read_durability(struct query *query)
 {
-    return status_durability_json(query->status, NULL);
+    return status_durability_json(query->status, nullptr);
 }
 
 /* ------------------------------------------------------------------ shard 0 */
@@ -100,12 +100,12 @@ static json_t *read_users(struct query *query)
 
 static json_t *read_mounts(struct query *query)
 {
-    Gabion__ListMountsReply *reply = NULL;
+    Gabion__ListMountsReply *reply = nullptr;
 
     if (mount_list_fetch(query->rpc, query->status->map,
                          clock_mono_ms() + TIMEOUT_MS, &reply,
                          &query->failure) != 0) {
-        return NULL;
+        return nullptr;
     }
     query->status->mounts = reply;
     return mount_list_json(reply);
@@ -116,9 +116,9 @@ static json_t *read_backups(struct query *query)
     const struct cluster_status *status = query->status;
     json_t *object;
 
-    if (status->schedules == NULL &&
+    if (status->schedules == nullptr &&
         status->shards[0].leader->reply->n_backups > 0) {
-        return NULL;
+        return nullptr;
     }
     object = json_object();
     backup_figures_put(status->schedules, &object);
@@ -142,16 +142,16 @@ static json_t *read_snapshots(struct query *query)
     json_t *rows;
     size_t n;
 
-    if (*list == NULL &&
+    if (*list == nullptr &&
         snapshot_client_list(&client, false, list, &query->failure) != 0) {
-        return NULL;
+        return nullptr;
     }
     rows = json_array();
     n = (*list)->n_snapshot;
     for (size_t i = 0; i < MIN(n, ROWS_MAX); i++) {
         const Gabion__Snapshot *snapshot = (*list)->snapshot[n - 1 - i];
 
-        json_append(&rows, snapshot_json(snapshot, snapshot->path, NULL));
+        json_append(&rows, snapshot_json(snapshot, snapshot->path, nullptr));
     }
     return list_json(rows, n);
 }
@@ -163,14 +163,16 @@ static json_t *read_snapshots(struct query *query)
 static bool has_usage(struct query *query)
 {
     const struct replica_status *was =
-        query->before != NULL ? query->before->status.shards[0].leader : NULL;
+        query->before != nullptr ? query->before->status.shards[0].leader
+                                 : nullptr;
 
-    if (query->before != NULL &&
-        (was == NULL || was->term != query->status->shards[0].leader->term)) {
+    if (query->before != nullptr &&
+        (was == nullptr ||
+         was->term != query->status->shards[0].leader->term)) {
         errmsg_set(&query->failure, "metadata shard 0 has a new leader");
         return false;
     }
-    return query->sample->use.figures != NULL;
+    return query->sample->use.figures != nullptr;
 }
 
 static json_t *read_quotas(struct query *query)
@@ -179,7 +181,7 @@ static json_t *read_quotas(struct query *query)
     json_t *quotas;
 
     if (!has_usage(query)) {
-        return NULL;
+        return nullptr;
     }
     quotas =
         list_json(space_use_quotas(use, 0, ROWS_MAX), use->figures->n_quota);
@@ -189,7 +191,7 @@ static json_t *read_quotas(struct query *query)
 
 static json_t *read_largest(struct query *query)
 {
-    return has_usage(query) ? space_use_largest(&query->sample->use) : NULL;
+    return has_usage(query) ? space_use_largest(&query->sample->use) : nullptr;
 }
 
 static json_t *read_buckets(struct query *query)
@@ -208,7 +210,7 @@ static json_t *read_accounts(struct query *query)
     if (!cache->is_watched) {
         errmsg_set(&query->failure,
                    "the space is examined only while the page is visible");
-        return NULL;
+        return nullptr;
     }
     rc = space_accounts_query(query->rpc, query->status, TIMEOUT_MS,
                               &cache->accounts);
@@ -219,7 +221,7 @@ static json_t *read_accounts(struct query *query)
     (void)usage_describe_error(rc, &query->failure);
     cache->accounts_failure = query->failure;
     if (rc != 0) {
-        return NULL;
+        return nullptr;
     }
     query->is_estimate = cache->accounts.is_estimate;
     return json_pack("{s:o, s:o, s:o}", "lines",
@@ -267,7 +269,7 @@ static bool can_read(struct query *query, enum source source)
         return false;
     }
     for (size_t i = 0; i < n_shards[source]; i++) {
-        if (query->status->shards[i].leader == NULL) {
+        if (query->status->shards[i].leader == nullptr) {
             errmsg_set(&query->failure, "metadata shard %zu has no leader", i);
             return false;
         }
@@ -278,21 +280,21 @@ static bool can_read(struct query *query, enum source source)
 static void update(struct query query, enum reading_kind kind)
 {
     struct reading *reading = &query.sample->readings[kind];
-    json_t *value = NULL;
+    json_t *value = nullptr;
 
-    if (query.before != NULL) {
+    if (query.before != nullptr) {
         *reading = query.before->readings[kind];
         (void)json_incref(reading->value);
     }
     if (can_read(&query, kinds[kind].source)) {
-        if (kind == READING_ACCOUNTS && query.before != NULL &&
+        if (kind == READING_ACCOUNTS && query.before != nullptr &&
             query.sample->mono_ms < query.cache->accounts_due_ms) {
             reading->failure = query.cache->accounts_failure;
             return;
         }
         value = kinds[kind].read(&query);
     }
-    if (value != NULL) {
+    if (value != nullptr) {
         json_decref(reading->value);
         *reading = (struct reading){ .value = value,
                                      .time_s = query.sample->time_s,
@@ -302,7 +304,7 @@ static void update(struct query query, enum reading_kind kind)
     } else {
         errmsg_set(&reading->failure, "the query has failed");
     }
-    assert(reading->value != NULL || reading->failure.text[0] != '\0');
+    assert(reading->value != nullptr || reading->failure.text[0] != '\0');
 }
 
 void readings_take(struct rpc_client *rpc,
@@ -332,8 +334,8 @@ void readings_put(const struct sample *sample, json_t **view)
         const struct reading *reading = &sample->readings[kind];
 
         json_put(view, kinds[kind].name,
-                 reading->value != NULL ? json_incref(reading->value)
-                                        : json_null());
+                 reading->value != nullptr ? json_incref(reading->value)
+                                           : json_null());
         json_put(&readings, kinds[kind].name,
                  json_pack("{s:I, s:o, s:b}", "time",
                            (json_int_t)reading->time_s, "failure",

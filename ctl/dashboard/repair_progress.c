@@ -19,7 +19,7 @@ static double estimate_object_bytes(const struct cluster_status *status)
     for (size_t i = 0; i < status->n_shards; i++) {
         const struct replica_status *leader = status->shards[i].leader;
 
-        n_objects += leader != NULL ? (double)leader->n_objects : 0;
+        n_objects += leader != nullptr ? (double)leader->n_objects : 0;
     }
     return n_objects > 0 ? stored * n_missing / n_objects /
                                (status->map->policy.k + status->map->policy.m)

@@ -32,10 +32,10 @@ json_t *s3_view_users(const struct cluster_map *map)
 
 static json_t *list_buckets(struct usage_client *client, uint64_t ino)
 {
-    struct usage_total *children = NULL;
+    struct usage_total *children = nullptr;
     size_t n = 0;
     int rc = usage_client_children(client, ino, ROWS_MAX, &children, &n);
-    json_t *buckets = rc == 0 ? json_array() : NULL;
+    json_t *buckets = rc == 0 ? json_array() : nullptr;
 
     for (size_t i = 0; rc == 0 && i < n; i++) {
         if (children[i].name[0] != '.') {
@@ -53,14 +53,14 @@ json_t *s3_view_query_buckets(struct rpc_client *rpc,
     struct usage_client client = { .rpc = rpc,
                                    .map = status->map,
                                    .timeout_ms = TIMEOUT_MS };
-    struct usage_total *children = NULL;
+    struct usage_total *children = nullptr;
     uint64_t ino = 0;
     size_t n = 0;
     int rc;
 
     for (size_t i = 0; i < status->n_shards; i++) {
-        if (status->shards[i].leader == NULL) {
-            return NULL;
+        if (status->shards[i].leader == nullptr) {
+            return nullptr;
         }
         client.leaders[i] = status->shards[i].leader->node;
     }
@@ -73,7 +73,7 @@ json_t *s3_view_query_buckets(struct rpc_client *rpc,
     }
     free(children);
     if (rc != 0 || (ino == 0 && n == ROWS_MAX)) {
-        return NULL;
+        return nullptr;
     }
     return ino != 0 ? list_buckets(&client, ino) : json_array();
 }

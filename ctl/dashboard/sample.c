@@ -26,7 +26,7 @@ void sampler_close(struct sampler *sampler)
 /* The sampler may run for longer than a certificate is valid. */
 static void reload_identity(struct sampler *sampler)
 {
-    struct identity *identity = NULL;
+    struct identity *identity = nullptr;
     struct errmsg msg = { "out of memory" };
     int rc = identity_load_changed(sampler->identity, &sampler->identity_stamp,
                                    &identity, &msg);
@@ -44,10 +44,10 @@ static void reload_identity(struct sampler *sampler)
 
 static int update_client(struct sampler *sampler, struct errmsg *msg)
 {
-    if (sampler->rpc == NULL) {
+    if (sampler->rpc == nullptr) {
         return cluster_client_new(sampler->identity, &sampler->rpc, msg);
     }
-    if (sampler->identity != NULL) {
+    if (sampler->identity != nullptr) {
         reload_identity(sampler);
     }
     return 0;
@@ -63,18 +63,18 @@ static struct cluster_map *query_newer_map(const struct sampler *sampler,
 {
     struct node_call call =
         NODE_CALL(sampler->rpc, sampler->map->id, node, address, TIMEOUT_MS);
-    struct cluster_map *map = NULL;
+    struct cluster_map *map = nullptr;
     Gabion__GetMapReply *reply;
     int rc =
         CALL_GET_MAP(to_node(&call), &reply, .protocol = CLUSTER_PROTOCOL,
                      .follows_slots = true, .feature_level = FEATURE_LEVEL_MAX,
                      .known = sampler->map->version);
 
-    if (rc != 0 || reply->map == NULL ||
-        cluster_map_decode(reply->map, &map, NULL) != 0) {
-        map = NULL;
+    if (rc != 0 || reply->map == nullptr ||
+        cluster_map_decode(reply->map, &map, nullptr) != 0) {
+        map = nullptr;
     }
-    gabion__get_map_reply__free_unpacked(reply, NULL);
+    gabion__get_map_reply__free_unpacked(reply, nullptr);
     return map;
 }
 
@@ -86,7 +86,7 @@ static struct cluster_map *query_next_node(struct sampler *sampler,
 {
     size_t turn = sampler->n_rounds++;
 
-    if (before != NULL && before->n_up > 0) {
+    if (before != nullptr && before->n_up > 0) {
         turn %= before->n_up;
         for (size_t i = 0; i < before->status.map->n_nodes; i++) {
             if (before->status.nodes[i].up && turn-- == 0) {
@@ -105,7 +105,7 @@ static int update_map(struct sampler *sampler,
 {
     struct cluster_map *newer;
 
-    if (sampler->map == NULL) {
+    if (sampler->map == nullptr) {
         const struct cluster_query query = {
             .seeds = sampler->seeds,
             .n_seeds = sampler->n_seeds,
@@ -115,7 +115,7 @@ static int update_map(struct sampler *sampler,
         return cluster_client_get_map(sampler->rpc, &query, &sampler->map, msg);
     }
     newer = query_next_node(sampler, before);
-    if (newer != NULL && newer->version > sampler->map->version) {
+    if (newer != nullptr && newer->version > sampler->map->version) {
         cluster_map_unref(sampler->map);
         sampler->map = cluster_map_ref(newer);
         link_faults_watch(sampler->rpc, newer, 0);
@@ -172,7 +172,7 @@ static int query_scrub(struct rpc_client *rpc, struct sample *sample)
     Gabion__ScrubRequest request = SCRUB_REQUEST(.cluster = map->id);
     size_t n_open = 0;
 
-    if (queue == NULL || queries == NULL) {
+    if (queue == nullptr || queries == nullptr) {
         free(queries);
         return -ENOMEM;
     }
@@ -214,19 +214,19 @@ static void describe_nodes(struct sample *sample, const struct sample *before)
         const struct node_sample *was = sample_find_node(before, status->id);
         struct node_sample *node = &sample->nodes[i];
 
-        if (was != NULL) {
+        if (was != nullptr) {
             *node = *was;
         }
         node->has_scrub = false;
         rpc_address_host(status->address, node->host);
-        if (status->reply != NULL && status->reply->data_path.len > 0) {
+        if (status->reply != nullptr && status->reply->data_path.len > 0) {
             (void)snprintf(node->path, sizeof node->path, "%.*s",
                            (int)status->reply->data_path.len,
                            (const char *)status->reply->data_path.data);
         }
         node->state = node_state(&sample->status, i);
-        if (before != NULL &&
-            (was == NULL || strcmp(was->state, node->state) != 0)) {
+        if (before != nullptr &&
+            (was == nullptr || strcmp(was->state, node->state) != 0)) {
             node->since_s = sample->time_s;
         }
         sample->n_up += status->up;
@@ -237,7 +237,7 @@ static void follow_repair(struct sample *sample, const struct sample *before)
 {
     double seconds = 0;
 
-    if (before != NULL) {
+    if (before != nullptr) {
         sample->repair = before->repair;
         seconds = (double)(sample->mono_ms - before->mono_ms) / 1000;
     }
@@ -259,7 +259,7 @@ static int fill(struct sampler *sampler,
     sample->time_s = clock_real_ns() / 1000000000;
     sample->mono_ms = clock_mono_ms();
     sample->nodes = calloc(sampler->map->n_nodes, sizeof *sample->nodes);
-    if (sample->nodes == NULL) {
+    if (sample->nodes == nullptr) {
         return -ENOMEM;
     }
     describe_nodes(sample, before);
@@ -285,7 +285,7 @@ int sample_take(struct sampler *sampler,
         return rc;
     }
     sample = calloc(1, sizeof *sample);
-    rc = sample != NULL ? fill(sampler, before, sample) : -ENOMEM;
+    rc = sample != nullptr ? fill(sampler, before, sample) : -ENOMEM;
     if (rc != 0) {
         errmsg_set(msg, "cannot query the nodes: %s", err_text(rc));
         sample_free(sample);
@@ -297,7 +297,7 @@ int sample_take(struct sampler *sampler,
 
 void sample_free(struct sample *sample)
 {
-    if (sample != NULL) {
+    if (sample != nullptr) {
         status_clear(&sample->status);
         space_use_close(&sample->use);
         for (size_t i = 0; i < READING_KINDS; i++) {
@@ -312,10 +312,10 @@ const struct node_sample *sample_find_node(const struct sample *sample,
                                            uint32_t id)
 {
     const struct cluster_node *node =
-        sample != NULL ? cluster_map_node(sample->status.map, id) : NULL;
+        sample != nullptr ? cluster_map_node(sample->status.map, id) : nullptr;
 
-    return node != NULL ? &sample->nodes[node - sample->status.map->nodes]
-                        : NULL;
+    return node != nullptr ? &sample->nodes[node - sample->status.map->nodes]
+                           : nullptr;
 }
 
 bool sample_is_rebalancing(const struct sample *sample)

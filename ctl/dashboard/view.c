@@ -57,7 +57,7 @@ static json_t *node_json(const struct sample *before,
     json_put(&object, "total", json_uint(status->total));
     json_put(&object, "available", json_uint(status->available));
     json_put(&object, "used", json_uint(status->used));
-    if (before != NULL) {
+    if (before != nullptr) {
         put_rates(&object, before, now, i);
     }
     return object;
@@ -80,14 +80,14 @@ static json_t *shards_json(const struct cluster_status *status)
     for (size_t i = 0; i < status->n_shards; i++) {
         const struct shard_status *shard = &status->shards[i];
 
-        json_append(
-            &shards,
-            json_pack(
-                "{s:s, s:I, s:I, s:I}", "health",
-                status_health_name(shard->health), "leader",
-                (json_int_t)(shard->leader != NULL ? shard->leader->node : 0),
-                "up", (json_int_t)shard->n_up, "replicas",
-                (json_int_t)shard->n_replicas));
+        json_append(&shards,
+                    json_pack("{s:s, s:I, s:I, s:I}", "health",
+                              status_health_name(shard->health), "leader",
+                              (json_int_t)(shard->leader != nullptr
+                                               ? shard->leader->node
+                                               : 0),
+                              "up", (json_int_t)shard->n_up, "replicas",
+                              (json_int_t)shard->n_replicas));
     }
     return shards;
 }

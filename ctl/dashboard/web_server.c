@@ -81,10 +81,10 @@ static enum MHD_Result send_reply(struct MHD_Connection *connection,
         reply->size, (void *)(uintptr_t)reply->body, /* NOLINT: it is copied */
         MHD_RESPMEM_MUST_COPY);
     bool is_complete =
-        response != NULL &&
+        response != nullptr &&
         MHD_add_response_header(response, MHD_HTTP_HEADER_CONTENT_TYPE,
                                 reply->type) == MHD_YES &&
-        (reply->header == NULL ||
+        (reply->header == nullptr ||
          MHD_add_response_header(response, reply->header, reply->value) ==
              MHD_YES);
     enum MHD_Result result = MHD_NO;
@@ -98,7 +98,7 @@ static enum MHD_Result send_reply(struct MHD_Connection *connection,
     if (is_complete) {
         result = MHD_queue_response(connection, reply->status, response);
     }
-    if (response != NULL) {
+    if (response != nullptr) {
         MHD_destroy_response(response);
     }
     return result;
@@ -132,7 +132,7 @@ static enum MHD_Result send_state(struct web_server *server,
     char age_s[24];
 
     (void)pthread_mutex_lock(&server->lock);
-    if (server->state == NULL) {
+    if (server->state == nullptr) {
         result = refuse(connection, MHD_HTTP_SERVICE_UNAVAILABLE,
                         "The dashboard is starting.\n");
     } else {
@@ -146,7 +146,7 @@ static enum MHD_Result send_state(struct web_server *server,
     }
     (void)pthread_mutex_unlock(&server->lock);
     if (MHD_lookup_connection_value(connection, MHD_HEADER_KIND,
-                                    "Gabion-Hidden") == NULL) {
+                                    "Gabion-Hidden") == nullptr) {
         server->on_read(server->context);
     }
     return result;
@@ -162,7 +162,7 @@ static const char *content_type(const char *name)
     };
     const char *suffix = strrchr(name, '.');
 
-    for (size_t i = 0; suffix != NULL && i < sizeof types / sizeof *types;
+    for (size_t i = 0; suffix != nullptr && i < sizeof types / sizeof *types;
          i++) {
         if (strcmp(suffix, types[i][0]) == 0) {
             return types[i][1];
@@ -178,7 +178,7 @@ static enum MHD_Result send_asset(struct MHD_Connection *connection,
                        : path[0] == '/'       ? path + 1
                                               : "";
 
-    for (const struct asset *asset = assets; asset->name != NULL; asset++) {
+    for (const struct asset *asset = assets; asset->name != nullptr; asset++) {
         if (strcmp(asset->name, name) == 0) {
             return send_reply(connection,
                               &(struct reply){ .status = MHD_HTTP_OK,
@@ -197,10 +197,10 @@ static enum MHD_Result send_asset(struct MHD_Connection *connection,
 static bool is_loopback_host(const char *host)
 {
     char address[RPC_TARGET_SIZE_MAX];
-    const char *colon = host != NULL ? strrchr(host, ':') : NULL;
-    bool has_port = colon != NULL && strchr(colon, ']') == NULL;
+    const char *colon = host != nullptr ? strrchr(host, ':') : nullptr;
+    bool has_port = colon != nullptr && strchr(colon, ']') == nullptr;
 
-    return host != NULL &&
+    return host != nullptr &&
            snprintf(address, sizeof address, "%s%s", host,
                     has_port ? "" : ":80") < (int)sizeof address &&
            strncmp(address, "unix:", 5) != 0 &&
@@ -217,7 +217,7 @@ static bool is_logged_in(struct web_server *server,
     if (server->login.n == 0 || login_accepts(&server->login, authorization)) {
         return true;
     }
-    if (authorization != NULL &&
+    if (authorization != nullptr &&
         log_limit_allow(&server->login_failures, LOG_PERIOD_MS, &n_dropped)) {
         log_warn("wrong user name or password attempts=%llu",
                  (unsigned long long)n_dropped + 1);
@@ -234,13 +234,13 @@ static bool may_read_state(const struct web_server *server,
         MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD);
     uid_t uid;
 
-    assert((server->token == NULL) == (server->login.n > 0));
-    if (server->token == NULL ||
-        (token != NULL && strlen(token) == strlen(server->token) &&
+    assert((server->token == nullptr) == (server->login.n > 0));
+    if (server->token == nullptr ||
+        (token != nullptr && strlen(token) == strlen(server->token) &&
          digest_is_equal(token, server->token, strlen(token)))) {
         return true;
     }
-    return info != NULL && peer_user_get(info->connect_fd, &uid) == 0 &&
+    return info != nullptr && peer_user_get(info->connect_fd, &uid) == 0 &&
            (uid == 0 || uid == geteuid());
 }
 
@@ -261,7 +261,7 @@ static enum MHD_Result serve(void *context,
 
     (void)version;
     (void)data;
-    if (*request_state != NULL) {
+    if (*request_state != nullptr) {
         if (*data_size != 0) {
             return MHD_NO; /* GET and HEAD have no body */
         }
@@ -295,10 +295,10 @@ static enum MHD_Result serve(void *context,
 
 int web_server_check(const struct web_server_config *config, struct errmsg *msg)
 {
-    if ((config->tls_certificate == NULL) != (config->tls_key == NULL)) {
+    if ((config->tls_certificate == nullptr) != (config->tls_key == nullptr)) {
         errmsg_set(msg, "give both --tls-certificate and --tls-key");
     } else if (!rpc_address_is_loopback(config->listen) &&
-               (config->tls_key == NULL || config->login == NULL)) {
+               (config->tls_key == nullptr || config->login == nullptr)) {
         errmsg_set(msg,
                    "%s is not a loopback address, so the dashboard needs TLS "
                    "and a login: give --tls-certificate, --tls-key and --login",
@@ -327,14 +327,14 @@ static int read_secrets(struct web_server *server,
                         const struct web_server_config *config,
                         struct errmsg *msg)
 {
-    int rc = config->login != NULL
+    int rc = config->login != nullptr
                  ? login_load(&server->login, config->login, msg)
                  : 0;
 
-    if (rc == 0 && config->tls_key != NULL) {
+    if (rc == 0 && config->tls_key != nullptr) {
         rc = read_pem(config->tls_certificate, &server->certificate, msg);
     }
-    if (rc == 0 && config->tls_key != NULL) {
+    if (rc == 0 && config->tls_key != nullptr) {
         rc = read_pem(config->tls_key, &server->key, msg);
     }
     return rc;
@@ -344,7 +344,7 @@ static int start_daemon(struct web_server *server,
                         const struct web_server_config *config,
                         struct errmsg *msg)
 {
-    bool has_tls = server->key != NULL;
+    bool has_tls = server->key != nullptr;
     unsigned flags = MHD_USE_AUTO_INTERNAL_THREAD | (has_tls ? MHD_USE_TLS : 0);
     struct sockaddr_storage address;
     int rc = rpc_address_resolve(config->listen, &address, msg);
@@ -355,7 +355,7 @@ static int start_daemon(struct web_server *server,
     flags |= address.ss_family == AF_INET6 ? MHD_USE_DUAL_STACK : 0;
     /* Without TLS, the list of options ends before the key. */
     server->daemon = MHD_start_daemon(
-        flags, 0, NULL, NULL, serve, server,
+        flags, 0, nullptr, nullptr, serve, server,
         /* clang-format off */
         MHD_OPTION_SOCK_ADDR, (struct sockaddr *)&address,
         MHD_OPTION_CONNECTION_LIMIT, CONNECTIONS_MAX,
@@ -366,7 +366,7 @@ static int start_daemon(struct web_server *server,
         MHD_OPTION_HTTPS_PRIORITIES, TLS_PRIORITIES,
         /* clang-format on */
         MHD_OPTION_END);
-    if (server->daemon != NULL) {
+    if (server->daemon != nullptr) {
         return 0;
     }
     rc = rpc_address_diagnose(config->listen, msg);
@@ -386,11 +386,11 @@ static void set_url(struct web_server *server, const char *listen)
         MHD_get_daemon_info(server->daemon, MHD_DAEMON_INFO_BIND_PORT);
 
     (void)snprintf(server->url, sizeof server->url, "%s://%.*s:%u/%s%s",
-                   server->key != NULL ? "https" : "http",
+                   server->key != nullptr ? "https" : "http",
                    (int)(strrchr(listen, ':') - listen), listen,
-                   info != NULL ? info->port : 0u,
-                   server->token != NULL ? "?token=" : "",
-                   server->token != NULL ? server->token : "");
+                   info != nullptr ? info->port : 0u,
+                   server->token != nullptr ? "?token=" : "",
+                   server->token != nullptr ? server->token : "");
 }
 
 int web_server_start(const struct web_server_config *config,
@@ -404,14 +404,14 @@ int web_server_start(const struct web_server_config *config,
         return rc;
     }
     server = calloc(1, sizeof *server);
-    if (server == NULL) {
+    if (server == nullptr) {
         errmsg_set(msg, "%s", err_text(ENOMEM));
         return -ENOMEM;
     }
-    (void)pthread_mutex_init(&server->lock, NULL);
+    (void)pthread_mutex_init(&server->lock, nullptr);
     server->is_loopback = rpc_address_is_loopback(config->listen);
-    server->token = config->login == NULL ? config->token : NULL;
-    assert(server->token == NULL || server->token[0] != '\0');
+    server->token = config->login == nullptr ? config->token : nullptr;
+    assert(server->token == nullptr || server->token[0] != '\0');
     server->on_read = config->on_read;
     server->context = config->context;
     rc = read_secrets(server, config, msg);
@@ -442,10 +442,10 @@ void web_server_publish(struct web_server *server, char *json)
 
 void web_server_stop(struct web_server *server)
 {
-    if (server == NULL) {
+    if (server == nullptr) {
         return;
     }
-    if (server->daemon != NULL) {
+    if (server->daemon != nullptr) {
         MHD_stop_daemon(server->daemon);
     }
     (void)pthread_mutex_destroy(&server->lock);

@@ -31,10 +31,10 @@ static uint64_t measure(const struct disk_change *change)
 {
     struct statvfs space;
 
-    if (change->new == NULL || statvfs(change->new->path, &space) != 0) {
+    if (change->new == nullptr || statvfs(change->new->path, &space) != 0) {
         return 0;
     }
-    if (change->copy != NULL && host_copy_exists(change->copy)) {
+    if (change->copy != nullptr && host_copy_exists(change->copy)) {
         return (uint64_t)space.f_blocks * space.f_frsize;
     }
     return MAX((uint64_t)space.f_bavail * space.f_frsize, 1);
@@ -91,7 +91,7 @@ static int check(struct disk_change *change,
                  struct errmsg *msg)
 {
     const struct tree_call *call = change->machine.call;
-    uint32_t node = change->old != NULL ? change->old->node : 0;
+    uint32_t node = change->old != nullptr ? change->old->node : 0;
 
     change->kind = kind;
     return change_check_run(&change->machine.view.status,
@@ -181,11 +181,11 @@ static int make(struct disk_change *change,
     struct server_disks *disks = &machine->disks;
     struct host_request *request = &change->request;
     bool adds = tree_call_is(machine->call, "add");
-    bool is_checked = !is_resumed && machine->view.status.map != NULL &&
-                      (adds || change->old != NULL);
+    bool is_checked = !is_resumed && machine->view.status.map != nullptr &&
+                      (adds || change->old != nullptr);
     int rc = 0;
 
-    if (path != NULL) {
+    if (path != nullptr) {
         (void)snprintf(request->new_path, sizeof request->new_path, "%s",
                        host_mounts_canonical(path, &disks->arena));
     }
@@ -193,7 +193,7 @@ static int make(struct disk_change *change,
         change->new = server_disks_at(disks, request->new_path);
     } else if (is_checked && !tree_call_is(machine->call, "detach")) {
         rc = disk_steps_find_new(
-            disks, path != NULL ? request->new_path : change->old->path,
+            disks, path != nullptr ? request->new_path : change->old->path,
             &change->new, msg);
     }
     if (rc == 0 && is_checked) {
@@ -246,7 +246,7 @@ int disk_change_run(const struct tree_call *call, struct errmsg *msg)
         }
         if (rc == 0 || !machine->disks.has_units) {
             change.request.change = choose_change(machine);
-            rc = make(&change, list->n > 0 ? list->data[i] : NULL,
+            rc = make(&change, list->n > 0 ? list->data[i] : nullptr,
                       is_resumed && i == 0, msg);
         }
     }

@@ -69,7 +69,7 @@ int disk_machine_open(struct disk_machine *machine,
     disks->record_lock = disks->file_watch = -1;
     server =
         local_cluster_find_server(tree_call_option(call, "dir"), &disks->arena);
-    disks->has_units = server == NULL;
+    disks->has_units = server == nullptr;
     if (disks->has_units && tree_call_is(call, "detach")) {
         errmsg_set(msg, "no gabion server of this user is running: start it, "
                         "even if it then waits for the disk");
@@ -120,7 +120,7 @@ static int connect_as(struct disk_machine *machine,
         return rc;
     }
     self = cluster_map_node(machine->view.call.map, node);
-    if (self == NULL) {
+    if (self == nullptr) {
         errmsg_set(msg, "node %" PRIu32 " is no longer in the cluster", node);
         return -ENOENT;
     }
@@ -159,7 +159,7 @@ int disk_machine_connect(struct disk_machine *machine, struct errmsg *msg)
 {
     struct task *view = &machine->view;
     int rc = machine->disks.has_units ? connect_as_unit(machine, msg)
-                                      : connect_as(machine, 0, NULL, msg);
+                                      : connect_as(machine, 0, nullptr, msg);
 
     if (rc == 0) {
         rc = change_check_collect(view->call.rpc, view->call.map, &view->status,

@@ -44,7 +44,7 @@ static int fetch_identity(const struct disk_machine *machine,
                                      .keep = save_identity,
                                      .context = &saving };
     char path[NODE_FILES_PATH_SIZE];
-    struct identity *identity = NULL;
+    struct identity *identity = nullptr;
     int rc = renewal_request(&renewal, machine->view.call.map);
 
     if (rc == 0 || saving.why.text[0] != '\0') {
@@ -70,8 +70,9 @@ static int fetch_identity(const struct disk_machine *machine,
 static int run_task(struct disk_steps *steps, struct errmsg *msg)
 {
     struct disk_machine *machine = steps->context;
-    int rc =
-        machine->view.call.map == NULL ? disk_machine_connect(machine, msg) : 0;
+    int rc = machine->view.call.map == nullptr
+                 ? disk_machine_connect(machine, msg)
+                 : 0;
 
     if (rc != 0 || steps->plan.kind == TASK_AWAIT) {
         return rc;
@@ -98,7 +99,7 @@ static int assign(struct disk_steps *steps, struct errmsg *msg)
         .data = arena_strdup(&disks->arena, steps->new->path),
         .metadata = machine->setup.disks->metadata,
     };
-    int rc = steps->old != NULL
+    int rc = steps->old != nullptr
                  ? 0
                  : node_files_add_node(
                        disks->files, conf.id,
@@ -112,11 +113,11 @@ static int assign(struct disk_steps *steps, struct errmsg *msg)
                                disks->metadata, msg);
     }
     if (rc == 0) {
-        rc = steps->old != NULL
+        rc = steps->old != nullptr
                  ? node_files_set(disks->files, conf.id, "data", conf.data, msg)
                  : node_files_put_conf(disks->files, &conf, msg);
     }
-    if (rc == 0 && steps->old != NULL) {
+    if (rc == 0 && steps->old != nullptr) {
         server_disks_release(disks, steps->old);
     }
     if (rc == 0) {
@@ -192,16 +193,17 @@ static int prepare_add(struct disk_machine *machine,
     if (rc != 0) {
         return rc;
     }
-    if (list->metadata == NULL && last != NULL &&
-        (list->metadata = strdup(last)) == NULL) {
+    if (list->metadata == nullptr && last != nullptr &&
+        (list->metadata = strdup(last)) == nullptr) {
         return -ENOMEM;
     }
-    node = first != NULL ? cluster_map_node(machine->view.call.map, first->node)
-                         : NULL;
+    node = first != nullptr
+               ? cluster_map_node(machine->view.call.map, first->node)
+               : nullptr;
     *ret_is_resumed =
-        node != NULL && (node->incarnation == 0 ||
-                         (!change_check_is_single(machine->view.call.map) &&
-                          server_tasks_has_mirror_wish(&machine->disks)));
+        node != nullptr && (node->incarnation == 0 ||
+                            (!change_check_is_single(machine->view.call.map) &&
+                             server_tasks_has_mirror_wish(&machine->disks)));
     rc = host_setup_check(&machine->setup, *ret_is_resumed ? node->id : 0,
                           (uint32_t)list->n, msg);
     machine->disks.metadata = list->metadata;
@@ -239,7 +241,7 @@ static int prepare_replace(struct disk_machine *machine,
         rc = disk_machine_connect(machine, msg);
     }
     if (rc == 0 &&
-        cluster_map_node(machine->view.call.map, old->node) == NULL) {
+        cluster_map_node(machine->view.call.map, old->node) == nullptr) {
         errmsg_set(msg,
                    "node %" PRIu32 " has been removed from the cluster: "
                    "disable its service, delete its storaged-%" PRIu32
@@ -260,16 +262,16 @@ int disk_units_prepare(struct disk_machine *machine,
     const struct server_disk *new =
         list->n > 0 ? server_disks_at(disks, host_mounts_canonical(
                                                  list->data[0], &disks->arena))
-                    : NULL;
+                    : nullptr;
 
     if (tree_call_is(machine->call, "add")) {
         return prepare_add(machine, new, ret_is_resumed, msg);
     }
-    *ret_is_resumed = new != NULL &&host_copy_exists(new->path);
+    *ret_is_resumed = new != nullptr &&host_copy_exists(new->path);
     if (*ret_is_resumed) {
         return 0;
     }
-    if (old == NULL) {
+    if (old == nullptr) {
         errmsg_set(msg,
                    "'%s' is neither the id nor the data directory of a node in "
                    "%s: run this command on the host that has the disk",

@@ -40,7 +40,7 @@ static int request_page(const struct comparison *comparison,
     if (validate_crossings(*ret_reply, after, &why) != 0) {
         errmsg_set(comparison->msg, "shard %" PRIu32 ": invalid reply: %s",
                    shard, why.text);
-        gabion__list_crossings_reply__free_unpacked(*ret_reply, NULL);
+        gabion__list_crossings_reply__free_unpacked(*ret_reply, nullptr);
         return -EPROTO;
     }
     return 0;
@@ -67,7 +67,7 @@ static int take_page(const struct comparison *comparison,
         *after = reply->next;
         rc = crossings_add(comparison->crossings, reply);
     }
-    gabion__list_crossings_reply__free_unpacked(reply, NULL);
+    gabion__list_crossings_reply__free_unpacked(reply, nullptr);
     return rc;
 }
 
@@ -79,7 +79,7 @@ static int take_list(const struct comparison *comparison, uint32_t shard)
     do {
         rc = take_page(comparison, shard, &after);
         if (rc == -EAGAIN) {
-            (void)nanosleep(&(struct timespec){ .tv_nsec = POLL_NS }, NULL);
+            (void)nanosleep(&(struct timespec){ .tv_nsec = POLL_NS }, nullptr);
         }
     } while (rc == -EAGAIN || (rc == 0 && after != 0));
     if (rc == -EFBIG) {
@@ -98,7 +98,7 @@ static int begin(const struct comparison *comparison, uint32_t shard)
     int rc = request_page(comparison, shard, 0, &reply);
 
     if (rc == 0) {
-        gabion__list_crossings_reply__free_unpacked(reply, NULL);
+        gabion__list_crossings_reply__free_unpacked(reply, nullptr);
     }
     return rc == -EHOSTUNREACH ? rc : 0;
 }
@@ -137,7 +137,7 @@ static int take_inode(const struct comparison *comparison, uint64_t ino)
     if (rc != 0) {
         return rc == -ENOENT ? 0 : rc;
     }
-    if (reply->attr != NULL && reply->attr->ino == ino) {
+    if (reply->attr != nullptr && reply->attr->ino == ino) {
         rc = crossings_add_attr(comparison->crossings, reply->attr);
     } else {
         errmsg_set(comparison->msg,
@@ -145,13 +145,13 @@ static int take_inode(const struct comparison *comparison, uint64_t ino)
                    ino);
         rc = -EPROTO;
     }
-    gabion__attr_reply__free_unpacked(reply, NULL);
+    gabion__attr_reply__free_unpacked(reply, nullptr);
     return rc;
 }
 
 static int take_unlisted(struct comparison *comparison)
 {
-    uint64_t *inos = NULL;
+    uint64_t *inos = nullptr;
     size_t n = 0;
     int rc = crossings_unlisted(comparison->crossings, &inos, &n);
 

@@ -69,7 +69,7 @@ int crossings_new(struct crossings **ret_crossings)
 {
     struct crossings *crossings = calloc(1, sizeof *crossings);
 
-    if (crossings == NULL) {
+    if (crossings == nullptr) {
         return -ENOMEM;
     }
     *ret_crossings = crossings;
@@ -78,7 +78,7 @@ int crossings_new(struct crossings **ret_crossings)
 
 void crossings_free(struct crossings *crossings)
 {
-    if (crossings != NULL) {
+    if (crossings != nullptr) {
         free(crossings->names);
         free(crossings->inodes);
         free(crossings->busy);
@@ -194,7 +194,7 @@ static void sort_lists(struct crossings *crossings)
 
 static bool is_busy(const struct crossings *crossings, uint64_t ino)
 {
-    return SEARCH(crossings->busy, crossings->n_busy, by_u64, ino) != NULL;
+    return SEARCH(crossings->busy, crossings->n_busy, by_u64, ino) != nullptr;
 }
 
 /* What is known of one inode. */
@@ -219,9 +219,9 @@ static bool next_group(const struct crossings *crossings,
     size_t n_names = crossings->n_names - walk->name;
     bool has_inode = walk->inode < crossings->n_inodes;
     const struct name *names =
-        n_names > 0 ? &crossings->names[walk->name] : NULL;
+        n_names > 0 ? &crossings->names[walk->name] : nullptr;
     const struct inode *inode =
-        has_inode ? &crossings->inodes[walk->inode] : NULL;
+        has_inode ? &crossings->inodes[walk->inode] : nullptr;
 
     if (n_names == 0 && !has_inode) {
         return false;
@@ -250,14 +250,14 @@ int crossings_unlisted(struct crossings *crossings,
     struct group group;
     uint64_t *inos = calloc(crossings->n_names + 1, sizeof *inos);
 
-    if (inos == NULL) {
+    if (inos == nullptr) {
         return -ENOMEM;
     }
     *ret_inos = inos;
     *ret_n = 0;
     sort_lists(crossings);
     while (next_group(crossings, &walk, &group)) {
-        if (group.inode == NULL && !is_busy(crossings, group.ino)) {
+        if (group.inode == nullptr && !is_busy(crossings, group.ino)) {
             inos[(*ret_n)++] = group.ino;
         }
     }
@@ -289,9 +289,10 @@ static uint64_t version_of_group(const struct group *group)
         version =
             mix(mix(version, group->names[i].parent), group->names[i].cookie);
     }
-    return inode == NULL ? version
-                         : mix(mix(mix(version, inode->nlink), inode->n_names),
-                               (uint64_t)inode->ctime_ns);
+    return inode == nullptr
+               ? version
+               : mix(mix(mix(version, inode->nlink), inode->n_names),
+                     (uint64_t)inode->ctime_ns);
 }
 
 static int suspect(struct crossings *crossings, const struct suspicion *what)
@@ -333,7 +334,7 @@ static int check_group(struct crossings *crossings, const struct group *group)
                               .found = group->n };
     bool is_right;
 
-    if (inode == NULL) {
+    if (inode == nullptr) {
         what.rule = RULE_DANGLING;
         is_right = false;
     } else if (S_ISDIR(inode->type)) {
@@ -361,7 +362,7 @@ static int check_groups(struct crossings *crossings)
             continue;
         }
         rc = check_group(crossings, &group);
-        if (rc == 0 && group.inode != NULL) {
+        if (rc == 0 && group.inode != nullptr) {
             rc = check_types(crossings, &group);
         }
     }
@@ -379,7 +380,7 @@ static const struct name *next_up(const struct crossings *crossings,
     size_t high = crossings->n_names;
 
     if (name->top == FILESYSTEM_ROOT || is_busy(crossings, name->ino)) {
-        return NULL;
+        return nullptr;
     }
     while (low < high) {
         size_t middle = low + (high - low) / 2;
@@ -392,7 +393,7 @@ static const struct name *next_up(const struct crossings *crossings,
     }
     return low < crossings->n_names && crossings->names[low].ino == name->top
                ? &crossings->names[low]
-               : NULL;
+               : nullptr;
 }
 
 /* A cycle is identified by its smallest inode number. */
@@ -419,16 +420,16 @@ static int find_cycles(struct crossings *crossings)
 {
     const struct name *names = crossings->names;
     size_t *walks = calloc(crossings->n_names + 1, sizeof *walks);
-    int rc = walks != NULL ? 0 : -ENOMEM;
+    int rc = walks != nullptr ? 0 : -ENOMEM;
 
     for (size_t i = 0; i < crossings->n_names && rc == 0; i++) {
-        const struct name *name = S_ISDIR(names[i].type) ? &names[i] : NULL;
+        const struct name *name = S_ISDIR(names[i].type) ? &names[i] : nullptr;
 
-        while (name != NULL && walks[name - names] == 0) {
+        while (name != nullptr && walks[name - names] == 0) {
             walks[name - names] = i + 1;
             name = next_up(crossings, name);
         }
-        if (name != NULL && walks[name - names] == i + 1) {
+        if (name != nullptr && walks[name - names] == i + 1) {
             rc = suspect_cycle(crossings, name);
         }
     }
@@ -456,13 +457,13 @@ static void confirm(struct crossings *crossings)
         struct suspicion what = retained->list[i];
         struct suspicion *again = find_again(crossings, &what);
 
-        if (!what.is_finding && again != NULL) {
+        if (!what.is_finding && again != nullptr) {
             again->n_rounds = what.n_rounds + 1;
             again->is_finding = again->version == what.version ||
                                 again->n_rounds >= CROSSINGS_ROUNDS;
             what = *again;
         }
-        if (what.is_finding || again != NULL) {
+        if (what.is_finding || again != nullptr) {
             retained->list[n++] = what;
         }
     }

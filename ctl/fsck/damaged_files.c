@@ -48,9 +48,9 @@ static void join_ranges(struct damaged_files *files)
 
     for (size_t i = 0; i < files->n_ranges; i++) {
         const struct file_range *range = &files->ranges[i];
-        struct file_range *last = n > 0 ? &files->ranges[n - 1] : NULL;
+        struct file_range *last = n > 0 ? &files->ranges[n - 1] : nullptr;
 
-        if (last != NULL && last->ino == range->ino &&
+        if (last != nullptr && last->ino == range->ino &&
             last->end == range->from && last->state == range->state) {
             last->end = range->end;
         } else {
@@ -68,7 +68,7 @@ int damaged_files_group(struct damaged_files *files)
     SORT(files->ranges, files->n_ranges, by_position);
     join_ranges(files);
     files->files = calloc(files->n_ranges, sizeof *files->files);
-    if (files->files == NULL) {
+    if (files->files == nullptr) {
         return -ENOMEM;
     }
     for (size_t i = 0; i < files->n_ranges; i++) {

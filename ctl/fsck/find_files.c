@@ -181,7 +181,7 @@ static int find_extents(struct finder *finder,
         is_end = reply->end;
         request.ino = reply->ino;
         request.offset = reply->offset;
-        gabion__find_extents_reply__free_unpacked(reply, NULL);
+        gabion__find_extents_reply__free_unpacked(reply, nullptr);
     }
     return rc;
 }
@@ -211,15 +211,15 @@ static const char *find_known(const struct finder *finder, uint64_t ino)
             return finder->dirs[i].path;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Cache a path, taking ownership of it. NULL: out of memory. */
 static const char *cache_path(struct finder *finder, uint64_t ino, char *path)
 {
-    if (path == NULL || ARRAY_GROW(&finder->dirs, finder->n_dirs) != 0) {
+    if (path == nullptr || ARRAY_GROW(&finder->dirs, finder->n_dirs) != 0) {
         free(path);
-        return NULL;
+        return nullptr;
     }
     finder->dirs[finder->n_dirs++] = (struct known_dir){ ino, path };
     return path;
@@ -252,8 +252,8 @@ static int get_parent(struct finder *finder, uint64_t ino, uint64_t *ret_parent)
     if (rc != 0) {
         return rc == -EXDEV ? -ENOENT : rc;
     }
-    *ret_parent = reply->attr != NULL ? reply->attr->parent : 0;
-    gabion__attr_reply__free_unpacked(reply, NULL);
+    *ret_parent = reply->attr != nullptr ? reply->attr->parent : 0;
+    gabion__attr_reply__free_unpacked(reply, nullptr);
     return *ret_parent != 0 && *ret_parent <= INT64_MAX ? 0 : -ENOENT;
 }
 
@@ -264,7 +264,7 @@ static char *join(const char *directory, const ProtobufCBinaryData *name)
 
     return asprintf(&path, "%s/%.*s", directory, (int)name->len,
                     (const char *)name->data) < 0
-               ? NULL
+               ? nullptr
                : path;
 }
 
@@ -278,9 +278,9 @@ static int take_entries(struct finder *finder,
     for (size_t i = 0; i < reply->n_entry; i++) {
         const Gabion__DirEntry *entry = reply->entry[i];
 
-        if (entry->ino == ino && validate_name(&entry->name, NULL) == 0) {
+        if (entry->ino == ino && validate_name(&entry->name, nullptr) == 0) {
             *ret_path = cache_path(finder, ino, join(parent, &entry->name));
-            return *ret_path != NULL ? 0 : -ENOMEM;
+            return *ret_path != nullptr ? 0 : -ENOMEM;
         }
     }
     return 0;
@@ -300,8 +300,8 @@ static int get_name(struct finder *finder,
     bool is_end = false;
     int rc = 0;
 
-    *ret_path = NULL;
-    while (rc == 0 && !is_end && *ret_path == NULL) {
+    *ret_path = nullptr;
+    while (rc == 0 && !is_end && *ret_path == nullptr) {
         Gabion__ReadDirReply *reply;
 
         rc = call_read_dir(to_inode(finder, parent), &request, &reply);
@@ -314,9 +314,9 @@ static int get_name(struct finder *finder,
         if (!is_end) {
             request.after = reply->entry[reply->n_entry - 1]->cookie;
         }
-        gabion__read_dir_reply__free_unpacked(reply, NULL);
+        gabion__read_dir_reply__free_unpacked(reply, nullptr);
     }
-    return rc != 0 || *ret_path != NULL ? rc : -ENOENT;
+    return rc != 0 || *ret_path != nullptr ? rc : -ENOENT;
 }
 
 /* The path of a directory, borrowed. Errors: -ENOENT it is not reachable from
@@ -330,7 +330,7 @@ static int directory_path(struct finder *finder,
     int rc = 0;
 
     *ret_path = find_known(finder, ino);
-    while (*ret_path == NULL && rc == 0) {
+    while (*ret_path == nullptr && rc == 0) {
         if (n == DEPTH_MAX || ino == FILESYSTEM_ROOT) {
             return -ENOENT;
         }
@@ -363,13 +363,13 @@ static int take_names(struct finder *finder,
         const char *directory;
         char *path;
 
-        if (file == NULL) {
+        if (file == nullptr) {
             continue;
         }
         rc = directory_path(finder, found->parent, &directory);
         if (rc == 0) {
             path = join(directory, &found->name);
-            rc = path != NULL ? damaged_file_add_path(file, path) : -ENOMEM;
+            rc = path != nullptr ? damaged_file_add_path(file, path) : -ENOMEM;
         } else if (rc != -ENOMEM) {
             record_error(finder, rc == -ENOENT ? 0 : rc);
             rc = 0;
@@ -408,10 +408,10 @@ static int find_names(struct finder *finder,
             is_end = reply->end;
             request.parent = reply->parent;
             request.name.len = reply->name.len;
-            memcpy(name, reply->name.data != NULL ? reply->name.data : name,
+            memcpy(name, reply->name.data != nullptr ? reply->name.data : name,
                    reply->name.len);
         }
-        gabion__find_names_reply__free_unpacked(reply, NULL);
+        gabion__find_names_reply__free_unpacked(reply, nullptr);
     }
     return rc;
 }
@@ -438,7 +438,7 @@ static void find_all_names(struct finder *finder)
  * is NULL when out of memory. */
 static void name_files(struct finder *finder, uint64_t top, char *path)
 {
-    int rc = cache_path(finder, top, path) != NULL
+    int rc = cache_path(finder, top, path) != nullptr
                  ? damaged_files_group(finder->files)
                  : -ENOMEM;
 
@@ -451,7 +451,7 @@ static void name_files(struct finder *finder, uint64_t top, char *path)
         free(finder->dirs[--finder->n_dirs].path);
     }
     free(finder->dirs);
-    finder->dirs = NULL;
+    finder->dirs = nullptr;
 }
 
 /* --------------------------------------------------------------- snapshots */
@@ -496,7 +496,7 @@ static bool search_snapshot(struct finder *finder,
     if (asprintf(&path, "%s/.snapshots/%s",
                  strcmp(snapshot->path, "/") == 0 ? "" : snapshot->path,
                  snapshot->name) < 0) {
-        path = NULL;
+        path = nullptr;
     }
     finder->snapshot = snapshot->number;
     name_files(finder, snapshot->directory, path);
@@ -508,7 +508,7 @@ static int name_snapshots(struct finder *finder, struct damaged_files *all)
 {
     const struct snapshot_client client = { .rpc = finder->light.rpc,
                                             .map = finder->light.map };
-    Gabion__ListSnapshotsReply *list = NULL;
+    Gabion__ListSnapshotsReply *list = nullptr;
     unsigned n_searches = 0;
     int rc = snapshot_client_list(&client, false, &list, &finder->why);
 
@@ -516,7 +516,7 @@ static int name_snapshots(struct finder *finder, struct damaged_files *all)
         return rc;
     }
     all->snapshots = calloc(list->n_snapshot + 1, sizeof *all->snapshots);
-    rc = all->snapshots != NULL ? 0 : -ENOMEM;
+    rc = all->snapshots != nullptr ? 0 : -ENOMEM;
     for (size_t i = list->n_snapshot; rc == 0 && i-- > 0;) {
         const Gabion__Snapshot *snapshot = list->snapshot[i];
         struct damaged_snapshot *next = &all->snapshots[all->n_snapshots];

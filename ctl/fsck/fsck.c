@@ -50,8 +50,8 @@ static int check_shard(struct node_call *call,
         } else {
             check = (*ret_reply)->check;
         }
-        gabion__check_shard_reply__free_unpacked(*ret_reply, NULL);
-        (void)nanosleep(&pause, NULL);
+        gabion__check_shard_reply__free_unpacked(*ret_reply, nullptr);
+        (void)nanosleep(&pause, nullptr);
     }
 }
 
@@ -77,7 +77,7 @@ static void print_sanitized(const char *text, FILE *file)
 /* Finish the line that names the check, then print one line per error. */
 static void print_outcome(const struct outcome *outcome, FILE *file)
 {
-    if (outcome->failure != NULL) {
+    if (outcome->failure != nullptr) {
         (void)fputs("not checked, ", file);
         print_sanitized(outcome->failure, file);
         (void)fputc('\n', file);
@@ -103,8 +103,8 @@ static void put_outcome(const struct outcome *outcome, json_t **object)
 {
     json_t *findings;
 
-    json_put(object, "checked", json_boolean(outcome->failure == NULL));
-    if (outcome->failure != NULL) {
+    json_put(object, "checked", json_boolean(outcome->failure == nullptr));
+    if (outcome->failure != nullptr) {
         json_put(object, "error", json_text(outcome->failure));
         return;
     }
@@ -118,7 +118,7 @@ static void put_outcome(const struct outcome *outcome, json_t **object)
 
 static enum fsck_result result_of(const struct outcome *outcome)
 {
-    if (outcome->failure != NULL) {
+    if (outcome->failure != nullptr) {
         return FSCK_INCOMPLETE;
     }
     return outcome->n_findings > 0 ? FSCK_ERRORS : FSCK_CLEAN;
@@ -156,8 +156,8 @@ static enum fsck_result fsck_shard(struct run *run,
                                    FILE *text,
                                    json_t **shards)
 {
-    struct outcome outcome = { .failure = NULL };
-    Gabion__CheckShardReply *reply = NULL;
+    struct outcome outcome = { .failure = nullptr };
+    Gabion__CheckShardReply *reply = nullptr;
     struct node_call call = { 0 };
     int rc;
 
@@ -174,7 +174,7 @@ static enum fsck_result fsck_shard(struct run *run,
         outcome.texts = reply->finding;
         outcome.n_texts = reply->n_finding;
     }
-    if (text != NULL) {
+    if (text != nullptr) {
         (void)fprintf(text, "shard %" PRIu32 " on node %" PRIu32 ": ", shard,
                       call.node);
         print_outcome(&outcome, text);
@@ -185,7 +185,7 @@ static enum fsck_result fsck_shard(struct run *run,
         put_outcome(&outcome, &object);
         json_append(shards, object);
     }
-    gabion__check_shard_reply__free_unpacked(reply, NULL);
+    gabion__check_shard_reply__free_unpacked(reply, nullptr);
     return result_of(&outcome);
 }
 
@@ -234,8 +234,8 @@ static int check_slots(struct rpc_client *rpc,
 /* Print the result to `text` or, if that is NULL, add it to `*json`. */
 static enum fsck_result fsck_between(struct run *run, FILE *text, json_t **json)
 {
-    struct crossings *crossings = NULL;
-    struct outcome outcome = { .failure = NULL };
+    struct crossings *crossings = nullptr;
+    struct outcome outcome = { .failure = nullptr };
     struct errmsg msg = { "" };
     struct words words;
     bool has_wrong_sums;
@@ -245,7 +245,7 @@ static enum fsck_result fsck_between(struct run *run, FILE *text, json_t **json)
         int slots_rc;
 
         crossings_free(crossings);
-        crossings = NULL;
+        crossings = nullptr;
         rc = compare_shards(run->rpc, run->map, &crossings, &msg);
         has_wrong_sums =
             rc == 0 && usage_audit_finds_mismatch(run->rpc, run->map);
@@ -262,7 +262,7 @@ static enum fsck_result fsck_between(struct run *run, FILE *text, json_t **json)
             words.pointers[outcome.n_texts++] = msg.text;
         }
     }
-    if (text != NULL) {
+    if (text != nullptr) {
         (void)fputs("between shards: ", text);
         print_outcome(&outcome, text);
     } else {
@@ -289,7 +289,7 @@ enum fsck_result fsck_run(struct rpc_client *rpc,
                           FILE *file)
 {
     struct run run = { .rpc = rpc, .map = cluster_map_ref(map) };
-    FILE *text = options->json ? NULL : file;
+    FILE *text = options->json ? nullptr : file;
     enum fsck_result worst = FSCK_CLEAN;
     json_t *json = json_object();
     json_t *shards = json_array();

@@ -107,7 +107,7 @@ static int list_page(struct fsck *fsck,
     struct errmsg why = { "" };
     int rc;
 
-    if (after != NULL) {
+    if (after != nullptr) {
         object_id_encode(after, id);
         request.after = (ProtobufCBinaryData){ sizeof id, id };
     }
@@ -131,7 +131,7 @@ static int list_page(struct fsck *fsck,
         };
     }
     *ret_is_end = reply->end;
-    gabion__list_objects_reply__free_unpacked(reply, NULL);
+    gabion__list_objects_reply__free_unpacked(reply, nullptr);
     return rc;
 }
 
@@ -140,7 +140,7 @@ static int run_checks(struct fsck *fsck, bool is_first)
     struct page_check check = {
         .io = block_client_io(fsck->client),
         .placement = fsck->map->placement,
-        .on_checked = is_first ? show_progress : NULL,
+        .on_checked = is_first ? show_progress : nullptr,
         .context = fsck,
     };
 
@@ -215,7 +215,7 @@ static int recheck(struct fsck *fsck, uint32_t shard, bool *ret_any)
 
     for (int attempt = 1; attempt < N_CHECKS && rc == 0 && *ret_any;
          attempt++) {
-        (void)nanosleep(&pause, NULL);
+        (void)nanosleep(&pause, nullptr);
         rc = follow_map(fsck);
         for (size_t i = 0; i < fsck->n_objects; i++) {
             fsck->objects[i].needs_check = is_suspect(&fsck->objects[i]);
@@ -244,9 +244,9 @@ static void report_block(const struct fsck *fsck, const struct bad_block *block)
     key.object = (ProtobufCBinaryData){ sizeof id, id };
     key.stripe = block->key.stripe;
     key.index = block->key.index;
-    if (node != NULL) {
+    if (node != nullptr) {
         int rc = CALL_VERIFY_BLOCK(
-            TO_NODE(fsck->rpc, fsck->map->id, node, ROUTE_COMMAND_MS), NULL,
+            TO_NODE(fsck->rpc, fsck->map->id, node, ROUTE_COMMAND_MS), nullptr,
             .key = &key);
 
         (void)rc; /* the next scrub finds the block anyway */
@@ -287,7 +287,7 @@ static int record_damage(struct fsck *fsck, struct checked_object *object)
     fsck->damaged[state][fsck->n_damaged[state]++] =
         (struct damaged_object){ object->info.id, object->damages,
                                  object->n_damages };
-    object->damages = NULL;
+    object->damages = nullptr;
     return 0;
 }
 
@@ -373,7 +373,7 @@ static int fsck_shard(struct fsck *fsck, uint32_t shard)
     int rc = 0;
 
     while (rc == 0 && !is_end) {
-        rc = list_page(fsck, shard, is_first ? NULL : &last, &is_end);
+        rc = list_page(fsck, shard, is_first ? nullptr : &last, &is_end);
         if (rc == 0 && fsck->n_objects > 0) {
             last = fsck->objects[fsck->n_objects - 1].info.id;
             is_first = false;
@@ -393,7 +393,7 @@ static void count_all(struct fsck *fsck)
         return;
     }
     for (size_t i = 0; i < status.n_shards; i++) {
-        fsck->n_all += status.shards[i].leader != NULL
+        fsck->n_all += status.shards[i].leader != nullptr
                            ? status.shards[i].leader->n_objects
                            : 0;
     }
@@ -405,7 +405,7 @@ static int name_files(struct fsck *fsck)
 {
     struct damaged_object *all = calloc(NAMED_MAX, sizeof *all);
     size_t n = 0;
-    int rc = all != NULL ? 0 : -ENOMEM;
+    int rc = all != nullptr ? 0 : -ENOMEM;
 
     for (int state = DATA_LOST; state > DATA_UNCHECKED && rc == 0; state--) {
         for (size_t i = 0; i < fsck->n_damaged[state] && n < NAMED_MAX; i++) {
@@ -521,7 +521,7 @@ static void fsck_free(struct fsck *fsck)
         free(fsck->damaged[i]);
     }
     damaged_files_clear(&fsck->files);
-    if (fsck->client != NULL) {
+    if (fsck->client != nullptr) {
         block_client_free(fsck->client);
     }
     cluster_map_unref(fsck->map);
@@ -550,7 +550,7 @@ enum fsck_result fsck_data(struct rpc_client *rpc,
     enum fsck_result result;
     int rc;
 
-    if (fsck == NULL) {
+    if (fsck == nullptr) {
         (void)fputs("gabion: out of memory\n", stderr);
         json_put(json, "data", json_null());
         return FSCK_INCOMPLETE;

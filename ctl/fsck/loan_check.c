@@ -205,7 +205,7 @@ int loan_check_mark_abandoned(struct checked_object *object)
     uint64_t from = 0;
     size_t n = 0;
 
-    if (all == NULL) {
+    if (all == nullptr) {
         return -ENOMEM;
     }
     for (size_t i = 0; i < object->n_damages; i++) {

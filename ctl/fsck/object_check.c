@@ -167,7 +167,7 @@ static int fetch(struct object_check *check, struct stripe *stripe)
 {
     struct block_queue *queue = check->io->queue(check->io);
     uint32_t wanted = all_of(stripe->n);
-    int rc = queue != NULL ? 0 : -ENOMEM;
+    int rc = queue != nullptr ? 0 : -ENOMEM;
 
     while (wanted != 0 && rc == 0) {
         for (uint32_t i = 0; i < stripe->n; i++) {
@@ -273,10 +273,10 @@ static int note_damage(struct object_check *check,
                        enum data_state state)
 {
     struct data_damage *last =
-        check->n_damages > 0 ? &check->damages[check->n_damages - 1] : NULL;
+        check->n_damages > 0 ? &check->damages[check->n_damages - 1] : nullptr;
 
     check->state = state > check->state ? state : check->state;
-    if (last != NULL && last->end == from && last->state == state) {
+    if (last != nullptr && last->end == from && last->state == state) {
         last->end = end;
         return 0;
     }
@@ -338,7 +338,7 @@ static int prepare(struct object_check *check, const struct object_info *object)
 {
     size_t size = (size_t)2 * (object->k + object->m) * object_unit(object);
 
-    if (check->codec == NULL || ec_k(check->codec) != object->k ||
+    if (check->codec == nullptr || ec_k(check->codec) != object->k ||
         ec_m(check->codec) != object->m) {
         struct ec *codec;
         int rc = ec_new(object->k, object->m, &codec);
@@ -352,9 +352,9 @@ static int prepare(struct object_check *check, const struct object_info *object)
     if (check->buf_size < size) {
         free(check->buf);
         check->buf = aligned_alloc(BUF_ALIGN, size);
-        check->buf_size = check->buf != NULL ? size : 0;
+        check->buf_size = check->buf != nullptr ? size : 0;
     }
-    return check->buf != NULL ? 0 : -ENOMEM;
+    return check->buf != nullptr ? 0 : -ENOMEM;
 }
 
 int object_check_run(struct object_check *check,
@@ -385,5 +385,5 @@ void object_check_close(struct object_check *check)
     decompressor_pool_close(&check->decompressors);
     free(check->damages);
     free(check->bad);
-    *check = (struct object_check){ .io = NULL };
+    *check = (struct object_check){ .io = nullptr };
 }

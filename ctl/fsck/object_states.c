@@ -64,6 +64,6 @@ int object_states_query(const struct object_states *query, struct errmsg *msg)
             object->is_lent = i >= reply->n_is_lent || reply->is_lent[i] != 0;
         }
     }
-    gabion__judge_objects_reply__free_unpacked(reply, NULL);
+    gabion__judge_objects_reply__free_unpacked(reply, nullptr);
     return rc;
 }

@@ -29,8 +29,8 @@ void checked_object_clear(struct checked_object *object)
 {
     free(object->damages);
     free(object->bad);
-    object->damages = NULL;
-    object->bad = NULL;
+    object->damages = nullptr;
+    object->bad = nullptr;
     object->n_damages = 0;
     object->n_bad = 0;
     object->n_missing = 0;
@@ -43,17 +43,17 @@ static struct checked_object *next_object(struct page_work *work,
                                           const struct checked_object *last,
                                           int rc)
 {
-    struct checked_object *found = NULL;
+    struct checked_object *found = nullptr;
 
     LOCK_GUARD(&work->lock);
-    if (last != NULL && work->check->on_checked != NULL) {
+    if (last != nullptr && work->check->on_checked != nullptr) {
         work->check->on_checked(work->check->context, last->info.size);
     }
     work->rc = work->rc != 0 ? work->rc : rc;
-    while (work->rc == 0 && found == NULL && work->next < work->n) {
+    while (work->rc == 0 && found == nullptr && work->next < work->n) {
         struct checked_object *object = &work->objects[work->next++];
 
-        found = object->needs_check ? object : NULL;
+        found = object->needs_check ? object : nullptr;
     }
     return found;
 }
@@ -69,8 +69,8 @@ static void take(struct object_check *check, struct checked_object *object)
     object->n_damages = check->n_damages;
     object->bad = check->bad;
     object->n_bad = check->n_bad;
-    check->damages = NULL;
-    check->bad = NULL;
+    check->damages = nullptr;
+    check->bad = nullptr;
 }
 
 static void run(struct pool_job *job)
@@ -78,9 +78,9 @@ static void run(struct pool_job *job)
     struct page_work *work = CONTAINER_OF(job, struct checker, job)->work;
     struct object_check check = { .io = work->check->io,
                                   .placement = work->check->placement };
-    struct checked_object *object = next_object(work, NULL, 0);
+    struct checked_object *object = next_object(work, nullptr, 0);
 
-    while (object != NULL) {
+    while (object != nullptr) {
         int rc = object_check_run(&check, &object->info);
 
         take(&check, object);
@@ -101,7 +101,7 @@ int page_check(const struct page_check *check,
     if (rc != 0) {
         return rc;
     }
-    (void)pthread_mutex_init(&work.lock, NULL);
+    (void)pthread_mutex_init(&work.lock, nullptr);
     for (size_t i = 0; i < THREADS; i++) {
         checkers[i] = (struct checker){ .job.run = run, .work = &work };
         thread_pool_submit(pool, &checkers[i].job);

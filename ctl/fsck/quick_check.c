@@ -52,7 +52,7 @@ static bool query_node(struct query *query,
     for (size_t i = 0; is_good && i < reply->n_held; i++) {
         query->found[i] |= reply->held[i];
     }
-    gabion__check_objects_reply__free_unpacked(reply, NULL);
+    gabion__check_objects_reply__free_unpacked(reply, nullptr);
     return is_good;
 }
 

@@ -35,8 +35,8 @@ static void query_node(struct rpc_client *rpc,
 {
     int rc;
 
-    gabion__scrub_reply__free_unpacked(report->reply, NULL);
-    *report = (struct report){ .reply = NULL };
+    gabion__scrub_reply__free_unpacked(report->reply, nullptr);
+    *report = (struct report){ .reply = nullptr };
     rc = CALL_SCRUB(TO_NODE(rpc, map->id, node, ROUTE_COMMAND_MS),
                     &report->reply, .begin = options->now,
                     .allow_deletion = options->allow_deletion);
@@ -72,16 +72,16 @@ static void wait_for_end(struct rpc_client *rpc,
         unsigned n_running = 0;
         struct errmsg words;
 
-        (void)nanosleep(&pause, NULL);
+        (void)nanosleep(&pause, nullptr);
         for (size_t i = 0; i < map->n_nodes; i++) {
             const Gabion__ScrubReply *reply;
 
-            if (reports[i].reply == NULL) {
+            if (reports[i].reply == nullptr) {
                 continue; /* it has not begun */
             }
             query_node(rpc, map, &map->nodes[i], &query, &reports[i]);
             reply = reports[i].reply;
-            if (reply != NULL) {
+            if (reply != nullptr) {
                 total += reply->total;
                 done += reply->running ? reply->done : reply->total;
                 n_running += reply->running && reply->hurried;
@@ -103,10 +103,10 @@ static int compare_replicas(struct rpc_client *rpc,
     struct differing_replicas *differing =
         calloc(map->n_nodes, sizeof *differing);
     size_t n_skipped = 0;
-    int rc = is_up != NULL && differing != NULL ? 0 : -ENOMEM;
+    int rc = is_up != nullptr && differing != nullptr ? 0 : -ENOMEM;
 
     for (size_t i = 0; i < map->n_nodes && rc == 0; i++) {
-        is_up[i] = reports[i].reply != NULL;
+        is_up[i] = reports[i].reply != nullptr;
     }
     if (rc == 0) {
         n_skipped = scrub_replicas(rpc, map, is_up, differing);
@@ -133,7 +133,7 @@ static const char *format_time(uint64_t seconds, char ret_text[32])
     time_t time = (time_t)seconds;
     struct tm parts;
 
-    if (seconds == 0 || localtime_r(&time, &parts) == NULL ||
+    if (seconds == 0 || localtime_r(&time, &parts) == nullptr ||
         strftime(ret_text, 32, "%Y-%m-%d %H:%M", &parts) == 0) {
         return "never";
     }
@@ -147,7 +147,7 @@ static void print_node(const struct cluster_node *node,
     const Gabion__ScrubReply *reply = report->reply;
     char text[32];
 
-    if (reply == NULL) {
+    if (reply == nullptr) {
         (void)fprintf(file, "%-5" PRIu32 " %s%s\n", node->id,
                       is_expected(node) ? "unavailable: " : "",
                       is_expected(node) ? report->failure.text
@@ -196,7 +196,7 @@ static void print_alarms(const struct cluster_map *map,
     for (size_t i = 0; i < map->n_nodes; i++) {
         const Gabion__ScrubReply *reply = reports[i].reply;
 
-        if (reply != NULL && reply->n_held_orphans > 0) {
+        if (reply != nullptr && reply->n_held_orphans > 0) {
             (void)fprintf(file,
                           "node %" PRIu32 ": mass-deletion alarm: %" PRIu64
                           " orphaned blocks %s\n",
@@ -212,7 +212,7 @@ static json_t *node_json(uint32_t id, const struct report *report)
     const Gabion__ScrubReply *reply = report->reply;
     json_t *object = json_pack("{s:o}", "id", json_uint(id));
 
-    if (reply == NULL) {
+    if (reply == nullptr) {
         json_put(&object, "error", json_text(report->failure.text));
         return object;
     }
@@ -251,7 +251,7 @@ static int run(const struct tree_call *call, struct errmsg *msg)
     int result = TREE_EXIT_SUCCESS;
     struct progress shown;
 
-    if (reports == NULL) {
+    if (reports == nullptr) {
         errmsg_set(msg, "%s", err_text(ENOMEM));
         return -EHOSTUNREACH;
     }
@@ -274,13 +274,13 @@ static int run(const struct tree_call *call, struct errmsg *msg)
     for (size_t i = 0; i < map->n_nodes; i++) {
         const Gabion__ScrubReply *reply = reports[i].reply;
 
-        if (reply == NULL) {
+        if (reply == nullptr) {
             result = is_expected(&map->nodes[i]) ? TREE_EXIT_CRITICAL : result;
         } else if ((reply->n_damaged > 0 || reports[i].differing.n > 0) &&
                    result == TREE_EXIT_SUCCESS) {
             result = TREE_EXIT_FAILURE;
         }
-        gabion__scrub_reply__free_unpacked(reports[i].reply, NULL);
+        gabion__scrub_reply__free_unpacked(reports[i].reply, nullptr);
     }
     free(reports);
     return result;

@@ -31,11 +31,11 @@ static Gabion__CompareReplicasReply *query(const struct scope *scope,
 {
     Gabion__CompareReplicasReply *reply;
 
-    if (node == NULL || !scope->is_up[node - scope->map->nodes] ||
+    if (node == nullptr || !scope->is_up[node - scope->map->nodes] ||
         CALL_COMPARE_REPLICAS(
             TO_NODE(scope->rpc, scope->map->id, node, ROUTE_COMMAND_MS), &reply,
             .shard = shard, .begin = begin) != 0) {
-        return NULL;
+        return nullptr;
     }
     return reply;
 }
@@ -51,8 +51,8 @@ static uint64_t begin(const struct scope *scope, uint32_t shard)
             query(scope, cluster_map_node(scope->map, place->replicas[i]),
                   shard, true);
 
-        comparison = reply != NULL ? reply->comparison : 0;
-        gabion__compare_replicas_reply__free_unpacked(reply, NULL);
+        comparison = reply != nullptr ? reply->comparison : 0;
+        gabion__compare_replicas_reply__free_unpacked(reply, nullptr);
     }
     return comparison;
 }
@@ -79,15 +79,15 @@ static bool wait_for_difference(const struct scope *scope,
     Gabion__CompareReplicasReply *reply = query(scope, node, shard, false);
     bool differs;
 
-    while (reply != NULL && is_pending(scope, reply, comparison)) {
-        gabion__compare_replicas_reply__free_unpacked(reply, NULL);
-        (void)nanosleep(&pause, NULL);
+    while (reply != nullptr && is_pending(scope, reply, comparison)) {
+        gabion__compare_replicas_reply__free_unpacked(reply, nullptr);
+        (void)nanosleep(&pause, nullptr);
         reply = query(scope, node, shard, false);
     }
-    differs = reply != NULL && reply->comparison >= comparison &&
+    differs = reply != nullptr && reply->comparison >= comparison &&
               reply->state != GABION__COMPARE_STATE__COMPARE_EQUAL &&
               reply->n_differing > 0;
-    gabion__compare_replicas_reply__free_unpacked(reply, NULL);
+    gabion__compare_replicas_reply__free_unpacked(reply, nullptr);
     return differs;
 }
 

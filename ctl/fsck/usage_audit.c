@@ -18,7 +18,7 @@ static bool run_round(struct usage_client *client, struct audit *audit)
 
     for (uint32_t shard = 0; is_at_rest && shard < client->map->n_shards;
          shard++) {
-        Gabion__UsageReply *reply = NULL;
+        Gabion__UsageReply *reply = nullptr;
 
         if (usage_client_read(client, shard, &USAGE_REQUEST(.audits = true),
                               &reply) != 0) {
@@ -27,7 +27,7 @@ static bool run_round(struct usage_client *client, struct audit *audit)
         is_at_rest = reply->applied != 0;
         audit->applied += reply->applied;
         audit->balance += reply->balance;
-        gabion__usage_reply__free_unpacked(reply, NULL);
+        gabion__usage_reply__free_unpacked(reply, nullptr);
     }
     return is_at_rest;
 }

@@ -12,7 +12,8 @@
 
 static bool is_image(void)
 {
-    return getenv("GABION_CONTAINER") != NULL; /* NOLINT: no thread sets any */
+    /* NOLINTNEXTLINE: no thread sets any */
+    return getenv("GABION_CONTAINER") != nullptr;
 }
 
 const char *host_container_listen(bool has_tls)
@@ -28,7 +29,7 @@ int host_container_check(const char *const *dirs,
                          struct errmsg *msg)
 {
     struct arena arena = { 0 };
-    const char *inside = NULL;
+    const char *inside = nullptr;
     bool has_volume = false;
 
     if (!is_image()) {
@@ -45,14 +46,14 @@ int host_container_check(const char *const *dirs,
         }
     }
     arena_close(&arena);
-    if (inside != NULL && has_volume) {
+    if (inside != nullptr && has_volume) {
         errmsg_set(msg,
                    "the directory '%s' is inside the container, and would be "
                    "lost with it: mount a volume there, or leave it out",
                    inside);
         return -EXDEV;
     }
-    if (inside != NULL) {
+    if (inside != nullptr) {
         (void)fprintf(file,
                       "warning: the directory '%s' is not on a volume: all "
                       "data will be lost with the container\n",

@@ -89,8 +89,8 @@ static bool is_known(uint32_t change)
 
 int host_control_accept(int listener, struct host_request *ret_request)
 {
-    struct pollfd peer = { accept4(listener, NULL, NULL, SOCK_CLOEXEC), POLLIN,
-                           0 };
+    struct pollfd peer = { accept4(listener, nullptr, nullptr, SOCK_CLOEXEC),
+                           POLLIN, 0 };
 
     if (peer.fd < 0) {
         return -EAGAIN;

@@ -104,7 +104,7 @@ static int list(const char *path,
 int host_copy_remove(const char *path, struct errmsg *msg)
 {
     struct arena arena = { 0 };
-    struct dirent **entries = NULL;
+    struct dirent **entries = nullptr;
     struct stat status;
     int n;
     int rc = 0;
@@ -299,7 +299,7 @@ static bool is_skipped(const struct pass *pass,
 static int prune(const struct pass *pass, const struct entry *dir)
 {
     struct arena arena = { 0 };
-    struct dirent **entries = NULL;
+    struct dirent **entries = nullptr;
     int n = list(dir->to, &arena, &entries);
     int rc = fail_to(dir->to, MIN(n, 0), pass->msg);
 
@@ -350,7 +350,7 @@ static int close_dir(const struct pass *pass, const struct entry *dir)
 static int copy_entry(struct pass *pass, struct entry *entry)
 {
     struct arena arena = { 0 };
-    struct dirent **entries = NULL;
+    struct dirent **entries = nullptr;
     int n;
     int rc;
 
@@ -386,7 +386,7 @@ static bool has_file(const char *dir, const char *name)
 {
     char path[NODE_FILES_PATH_SIZE];
 
-    return node_files_path(dir, name, path, NULL) == 0 &&
+    return node_files_path(dir, name, path, nullptr) == 0 &&
            access(path, F_OK) == 0;
 }
 
@@ -422,8 +422,8 @@ static int run_pass(struct pass *pass, const char *from, const char *to)
 
     assert(strcmp(from, to) != 0);
     pass->buffer = malloc(CHUNK_SIZE);
-    rc = pass->buffer != NULL ? mark(to, UNFINISHED, pass->msg)
-                              : fail_to(to, -ENOMEM, pass->msg);
+    rc = pass->buffer != nullptr ? mark(to, UNFINISHED, pass->msg)
+                                 : fail_to(to, -ENOMEM, pass->msg);
     if (rc == 0) {
         rc = copy_entry(pass, &top);
     }
@@ -490,7 +490,7 @@ int host_copy_release(const char *to, struct errmsg *msg)
 int host_copy_discard(const char *to, struct errmsg *msg)
 {
     struct arena arena = { 0 };
-    struct dirent **entries = NULL;
+    struct dirent **entries = nullptr;
     int n;
     int rc;
 
@@ -518,7 +518,7 @@ int host_copy_discard(const char *to, struct errmsg *msg)
 bool host_copy_is_stopped(const char *from)
 {
     char path[NODE_FILES_PATH_SIZE];
-    int lock = node_files_path(from, "lock", path, NULL) == 0
+    int lock = node_files_path(from, "lock", path, nullptr) == 0
                    ? open(path, O_RDONLY | O_CLOEXEC)
                    : -1;
     bool is_free = lock >= 0 && flock(lock, LOCK_SH | LOCK_NB) == 0;

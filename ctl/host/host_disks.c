@@ -42,7 +42,7 @@ int host_disks_add(struct host_disks *disks,
             return -ENOMEM;
         }
         disks->data[disks->n] = strndup(path, length);
-        if (disks->data[disks->n] == NULL) {
+        if (disks->data[disks->n] == nullptr) {
             return -ENOMEM;
         }
         disks->n++;
@@ -56,7 +56,7 @@ int host_disks_add(struct host_disks *disks,
 static bool is_plain(const char *path)
 {
     for (const char *c = path; *c != '\0'; c++) {
-        if ((unsigned char)*c < ' ' || strchr(SPECIAL, *c) != NULL) {
+        if ((unsigned char)*c < ' ' || strchr(SPECIAL, *c) != nullptr) {
             return false;
         }
     }
@@ -78,18 +78,18 @@ int host_disks_check_plain(const char *path, struct errmsg *msg)
 /* Replace `*path` by its canonical form. */
 static int resolve(char **path, dev_t *ret_device, struct errmsg *msg)
 {
-    char *real = realpath(*path, NULL);
+    char *real = realpath(*path, nullptr);
     struct stat status;
     int rc = 0;
 
-    if (real == NULL || stat(real, &status) != 0) {
+    if (real == nullptr || stat(real, &status) != 0) {
         rc = errno != 0 ? -errno : -ENOENT;
     } else if (!S_ISDIR(status.st_mode)) {
         rc = -ENOTDIR;
     } else {
         *ret_device = status.st_dev;
     }
-    if (rc != 0 || real == NULL) {
+    if (rc != 0 || real == nullptr) {
         errmsg_set(msg, "%s: %s: give the directory on which a disk is mounted",
                    *path, err_text(rc));
         free(real);
@@ -142,12 +142,13 @@ int host_disks_resolve(struct host_disks *disks,
 {
     dev_t devices[HOST_DISKS_MAX] = { 0 };
     dev_t device;
-    int rc =
-        disks->metadata != NULL ? resolve(&disks->metadata, &device, msg) : 0;
+    int rc = disks->metadata != nullptr
+                 ? resolve(&disks->metadata, &device, msg)
+                 : 0;
 
     for (size_t i = 0; i < disks->n && rc == 0; i++) {
         rc = resolve(&disks->data[i], &devices[i], msg);
-        if (rc == 0 && disks->metadata != NULL) {
+        if (rc == 0 && disks->metadata != nullptr) {
             rc = host_disks_check_apart(disks->data[i], disks->metadata, msg);
         }
         for (size_t j = 0; j < i && rc == 0; j++) {
@@ -168,7 +169,7 @@ int host_disks_check_only(const char *path,
     const struct dirent *entry;
     int rc = 0;
 
-    if (dir == NULL) {
+    if (dir == nullptr) {
         rc = -errno;
         errmsg_set(msg, "cannot read %s: %s", path, err_text(rc));
         return rc;
@@ -182,7 +183,7 @@ int host_disks_check_only(const char *path,
         rc = -ENOTEMPTY;
     }
     /* NOLINTNEXTLINE(concurrency-mt-unsafe): the stream is this thread's */
-    while (rc == 0 && (entry = readdir(dir)) != NULL) {
+    while (rc == 0 && (entry = readdir(dir)) != nullptr) {
         if (fnmatch("@(.|..|lost+found)", entry->d_name, FNM_EXTMATCH) != 0 &&
             fnmatch(pattern, entry->d_name, FNM_EXTMATCH) != 0) {
             errmsg_set(msg,

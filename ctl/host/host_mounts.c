@@ -16,7 +16,7 @@ const char *host_mounts_canonical(const char *path, struct arena *arena)
     const char *tail = "";
     char real[PATH_MAX];
 
-    while (realpath(head, real) == NULL) {
+    while (realpath(head, real) == nullptr) {
         /* NOLINTBEGIN(concurrency-mt-unsafe): safe in glibc */
         const char *name = basename(arena_strdup(arena, head));
         const char *parent = dirname(arena_strdup(arena, head));

@@ -42,19 +42,19 @@ static int write_drop_in(const char *path,
                          const char *data,
                          const char *metadata)
 {
-    char *text = NULL;
+    char *text = nullptr;
     size_t size = 0;
     FILE *file = open_memstream(&text, &size);
     int rc;
 
-    if (file == NULL) {
+    if (file == nullptr) {
         return -ENOMEM;
     }
     (void)fputs("# The node's directories. 'gabion disk replace' rewrites this "
                 "file.\n",
                 file);
     print_path(data, file);
-    if (metadata != NULL) {
+    if (metadata != nullptr) {
         print_path(metadata, file);
     }
     rc = fclose(file) == 0 ? fd_replace_file(AT_FDCWD, path, text, size)

@@ -42,7 +42,7 @@ bool client_is_confined(const struct client_new *client)
 
 static int check_names(const char *path, struct errmsg *msg)
 {
-    for (; path != NULL; path = strchr(path + 1, '/')) {
+    for (; path != nullptr; path = strchr(path + 1, '/')) {
         if (strcspn(path + 1, "/") > NAME_LENGTH_MAX) {
             errmsg_set(msg, "a name in --path is longer than %u bytes",
                        NAME_LENGTH_MAX);
@@ -113,7 +113,7 @@ static int register_client(struct rpc_client *rpc,
     confines.owner_uid = client->has_owner ? client->uid : 0;
     confines.owner_gid = client->has_owner ? client->gid : 0;
     rc = client_change(rpc, map, *role,
-                       client_is_confined(client) ? &confines : NULL, msg);
+                       client_is_confined(client) ? &confines : nullptr, msg);
     if (rc != 0 || place->parent == 0 || place->ino != 0) {
         return rc;
     }
@@ -122,14 +122,14 @@ static int register_client(struct rpc_client *rpc,
         confines.root = place->ino;
         rc = client_change(rpc, map, *role, &confines, msg);
     }
-    if (rc == 0 && !client->has_owner && client->notices != NULL) {
+    if (rc == 0 && !client->has_owner && client->notices != nullptr) {
         (void)fprintf(client->notices,
                       "Created %s with mode 0700, so only root can use it.\n"
                       "To admit other users, run chown or chmod on a mount.\n",
                       client->path);
     }
     removal.id = 0;
-    if (rc != 0 && client_change(rpc, map, removal, NULL, &other) != 0) {
+    if (rc != 0 && client_change(rpc, map, removal, nullptr, &other) != 0) {
         log_warn("cannot undo a failed client add, run gabion client remove "
                  "client=%s",
                  role->name);
@@ -184,7 +184,7 @@ int client_add(struct rpc_client *rpc,
     rc = rc != 0 ? rc : register_client(rpc, map, client, &role, &place, msg);
     if (rc != 0) {
         (void)unlink(client->file);
-    } else if (client->notices != NULL) {
+    } else if (client->notices != nullptr) {
         warn_of_loopback(map, client->notices);
     }
     return rc;
@@ -268,7 +268,7 @@ int client_limit(struct rpc_client *rpc,
     limits.ops = wanted->ops;
     limits.sets_bytes = wanted->sets_bytes;
     limits.bytes = wanted->bytes;
-    return CALL_CHANGE_CLIENT(TO_PLANNER(rpc, map, msg), NULL,
+    return CALL_CHANGE_CLIENT(TO_PLANNER(rpc, map, msg), nullptr,
                               .name = role.name, .id = role.id,
                               .limits = &limits);
 }
@@ -348,7 +348,7 @@ json_t *client_json(const struct cluster_client_entry *client)
 
 int client_list(const struct tree_call *call, struct errmsg *msg)
 {
-    json_t *clients = call->json ? json_array() : NULL;
+    json_t *clients = call->json ? json_array() : nullptr;
 
     (void)msg;
     for (size_t i = 0; i < call->map->n_clients; i++) {

@@ -109,7 +109,7 @@ int client_parse_name(struct tree_call *call,
     }
     request->client.name = text;
     request->client.notices = stderr;
-    if (request->client.path == NULL) {
+    if (request->client.path == nullptr) {
         request->client.path = arena_strdup(&call->arena, "");
     }
     return 0;
@@ -159,11 +159,11 @@ static bool parse_user(const char *text, uint32_t *ret_uid, uint32_t *ret_gid)
     }
     /* cppcheck-suppress getpwnamCalled */
     user = getpwnam(text); /* NOLINT: one thread */
-    if (user != NULL) {
+    if (user != nullptr) {
         *ret_uid = user->pw_uid;
         *ret_gid = user->pw_gid;
     }
-    return user != NULL;
+    return user != nullptr;
 }
 
 static bool parse_group(const char *text, uint32_t *ret_gid)
@@ -177,10 +177,10 @@ static bool parse_group(const char *text, uint32_t *ret_gid)
     }
     /* cppcheck-suppress getgrnamCalled */
     group = getgrnam(text); /* NOLINT: one thread */
-    if (group != NULL) {
+    if (group != nullptr) {
         *ret_gid = group->gr_gid;
     }
-    return group != NULL;
+    return group != nullptr;
 }
 
 static int parse_owner(struct tree_call *call,
@@ -318,7 +318,7 @@ static int check_undo(const struct tree_call *call, struct errmsg *msg)
     size_t n_options = 0;
 
     for (size_t i = 0; i < TREE_OPTIONS_MAX; i++) {
-        n_options += call->values[i] != NULL;
+        n_options += call->values[i] != nullptr;
     }
     if (call->n_operands == 0) {
         return argument_missing("the mount point", msg);

@@ -63,7 +63,7 @@ static const struct cluster_admin *find_own(const struct view *view)
 /* An identity is listed shortly after its first use. */
 static bool is_complete(const struct view *view)
 {
-    return view->own.name[0] == '\0' || find_own(view) != NULL;
+    return view->own.name[0] == '\0' || find_own(view) != nullptr;
 }
 
 static int fill_view(const struct tree_call *call,
@@ -74,7 +74,7 @@ static int fill_view(const struct tree_call *call,
         backoff_until(clock_mono_ms() + PATIENCE_MS, POLL_MS);
     const char *path = call->identity;
     enum role_kind kind = ROLE_ADMIN;
-    int rc = path != NULL ? read_file(path, &kind, &view->own, msg) : 0;
+    int rc = path != nullptr ? read_file(path, &kind, &view->own, msg) : 0;
 
     if (kind == ROLE_CLIENT) {
         errmsg_set(msg, "permission denied: this command needs an "
@@ -150,7 +150,7 @@ static void print_table(const struct view *view, FILE *file)
         char date[32] = "-";
         struct tm tm;
 
-        if (!is_name(admin) && gmtime_r(&end, &tm) != NULL) {
+        if (!is_name(admin) && gmtime_r(&end, &tm) != nullptr) {
             (void)strftime(date, sizeof date, "%F", &tm);
         }
         (void)fprintf(file, "admin/%-*s  %-*s  %-10s  %s%s\n", name_width,
@@ -169,7 +169,7 @@ static int identities_list(const struct tree_call *call, struct errmsg *msg)
     if (rc == 0) {
         /* Without an agreed time, the local clock decides what shows as
          * expired. */
-        (void)!cluster_time_adopt(call->rpc, view.map, NULL);
+        (void)!cluster_time_adopt(call->rpc, view.map, nullptr);
         (call->json ? print_json : print_table)(&view, call->file);
     }
     cluster_map_unref(view.map);
@@ -238,7 +238,7 @@ static bool is_listed(const struct cluster_map *map,
         }
     }
     return cluster_admins_find(map, admin->name, admin->certificate.serial) !=
-           NULL;
+           nullptr;
 }
 
 /* ------------------------------------------------------------------ changes */
@@ -330,8 +330,8 @@ static int identities_revoke(const struct tree_call *call, struct errmsg *msg)
 static void try_add(const struct tree_call *call)
 {
     struct errmsg ignored = { "" };
-    struct rpc_client *rpc = NULL;
-    struct cluster_map *map = NULL;
+    struct rpc_client *rpc = nullptr;
+    struct cluster_map *map = nullptr;
     struct cluster_admin admin;
 
     if (call->n_seeds > 0 &&

@@ -17,7 +17,7 @@ static int read_import(struct tree_call *call, struct errmsg *msg)
         return 0;
     }
     rc = s3_user_read_pair(&request->pair, msg);
-    if (rc == 0 && request->pair.id == NULL) {
+    if (rc == 0 && request->pair.id == nullptr) {
         rc = argument_refuse("--import needs GABION_S3_ACCESS_KEY and "
                              "GABION_S3_SECRET_KEY in the environment",
                              msg);
@@ -62,7 +62,7 @@ static int check_convert(struct tree_call *call, struct errmsg *msg)
 {
     const char *output = tree_call_option(call, "output");
 
-    if (output == NULL) {
+    if (output == nullptr) {
         return argument_missing("--output", msg);
     }
     return strcmp(output, "-") == 0

@@ -20,7 +20,7 @@ int s3_key_find_user(const struct cluster_map *map,
                      const struct cluster_client_entry **ret_client,
                      struct errmsg *msg)
 {
-    if (client_find(map, name, ret_client, NULL) != 0 ||
+    if (client_find(map, name, ret_client, nullptr) != 0 ||
         !cluster_s3_is_user(*ret_client)) {
         errmsg_set(msg, "S3 user '%s' does not exist: see gabion s3 user list",
                    name);
@@ -63,8 +63,8 @@ static int refuse_unknown(const struct s3_edit *edit,
                           struct errmsg *msg)
 {
     errmsg_set(msg, "S3 user '%s' has no key%s%s: see gabion s3 user keys %s",
-               edit->client->name, id != NULL ? " " : "", id != NULL ? id : "",
-               edit->client->name);
+               edit->client->name, id != nullptr ? " " : "",
+               id != nullptr ? id : "", edit->client->name);
     return -ENOENT;
 }
 
@@ -74,12 +74,12 @@ int s3_key_select(const struct s3_edit *edit,
 {
     const char *id = tree_call_option(edit->call, "key");
 
-    if (id != NULL) {
+    if (id != nullptr) {
         *ret_key = s3_identity_find_key(edit->identity, id);
     } else {
-        *ret_key = edit->identity->n_key > 0 ? edit->identity->key[0] : NULL;
+        *ret_key = edit->identity->n_key > 0 ? edit->identity->key[0] : nullptr;
     }
-    return *ret_key != NULL ? 0 : refuse_unknown(edit, id, msg);
+    return *ret_key != nullptr ? 0 : refuse_unknown(edit, id, msg);
 }
 
 /* ------------------------------------------------------------------- times */
@@ -113,13 +113,13 @@ int s3_key_check_times(const struct tree_call *call, struct errmsg *msg)
     const char *duration = tree_call_option(call, "duration");
     uint32_t seconds;
     int64_t time_s;
-    int rc = expires != NULL ? parse_expiry(expires, 0, &time_s, msg) : 0;
+    int rc = expires != nullptr ? parse_expiry(expires, 0, &time_s, msg) : 0;
 
-    if (rc == 0 && overlap != NULL) {
+    if (rc == 0 && overlap != nullptr) {
         rc = argument_parse_seconds("--overlap", overlap, LIFE_S_MAX, &seconds,
                                     msg);
     }
-    if (rc == 0 && duration != NULL) {
+    if (rc == 0 && duration != nullptr) {
         rc = argument_parse_seconds("--duration", duration,
                                     CLUSTER_S3_SESSION_S_MAX, &seconds, msg);
     }
@@ -143,10 +143,11 @@ static int read_expiry(const struct tree_call *call,
                        struct errmsg *msg)
 {
     const char *text = tree_call_option(call, option);
-    int rc = text != NULL ? cluster_time_adopt(call->rpc, call->map, msg) : 0;
+    int rc =
+        text != nullptr ? cluster_time_adopt(call->rpc, call->map, msg) : 0;
 
     *ret_time_s = 0;
-    if (text == NULL || rc != 0) {
+    if (text == nullptr || rc != 0) {
         return rc;
     }
     /* Rounding up gives a key at least the time that was requested. */
@@ -162,7 +163,7 @@ static int read_expiry(const struct tree_call *call,
 
 json_t *s3_key_policy_json(const char *policy)
 {
-    return policy[0] != '\0' ? json_loads(policy, 0, NULL) : json_null();
+    return policy[0] != '\0' ? json_loads(policy, 0, nullptr) : json_null();
 }
 
 json_t *s3_key_user_json(const struct cluster_client_entry *client,
@@ -173,8 +174,9 @@ json_t *s3_key_user_json(const struct cluster_client_entry *client,
 
     json_put(&object, "uid", json_uint(client->s3.uid));
     json_put(&object, "gid", json_uint(client->s3.gid));
-    json_put(&object, "access_key", id != NULL ? json_text(id) : json_null());
-    if (identity != NULL && identity->policy[0] != '\0') {
+    json_put(&object, "access_key",
+             id != nullptr ? json_text(id) : json_null());
+    if (identity != nullptr && identity->policy[0] != '\0') {
         json_put(&object, "policy", s3_key_policy_json(identity->policy));
     }
     return object;
@@ -195,7 +197,7 @@ int s3_key_print(const struct s3_edit *edit,
 
         json_put(&object, "secret_key", json_text(secret));
         json_print(object, call->file);
-    } else if (call->file != NULL) {
+    } else if (call->file != nullptr) {
         (void)fprintf(call->file,
                       "AWS_ACCESS_KEY_ID=%s\nAWS_SECRET_ACCESS_KEY=%s\n",
                       cluster_s3_key_id(key), secret);
@@ -338,8 +340,8 @@ int s3_key_issue(struct s3_edit *edit,
     if (rc != 0) {
         return rc;
     }
-    if (pair.id != NULL &&
-        s3_identity_find_key(edit->identity, pair.id) != NULL) {
+    if (pair.id != nullptr &&
+        s3_identity_find_key(edit->identity, pair.id) != nullptr) {
         errmsg_set(msg, "the user already has the access key '%s'", pair.id);
         return -EEXIST;
     }
@@ -447,7 +449,7 @@ static int remove_key(struct s3_edit *edit, struct errmsg *msg)
     const char *id = edit->call->operands[1];
     const Gabion__S3Key *key = s3_identity_find_key(identity, id);
 
-    if (key != NULL) {
+    if (key != nullptr) {
         s3_identity_remove_key(identity, key);
         return s3_edit_save(edit, msg);
     }

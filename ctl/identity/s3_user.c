@@ -25,7 +25,7 @@ static const char *first_id(const struct cluster_client_entry *client)
     Gabion__S3Key key;
 
     if (cluster_s3_count_keys(&client->s3) == 0) {
-        return NULL;
+        return nullptr;
     }
     key = cluster_s3_key(&client->s3, 0);
     return cluster_s3_key_id(&key);
@@ -37,14 +37,14 @@ static void print_user(const struct cluster_client_entry *client, FILE *file)
     const char *id = first_id(client);
 
     (void)fprintf(file, "%s %s owner=%" PRIu32 ":%" PRIu32, client->name,
-                  id != NULL ? id : "-", client->s3.uid, client->s3.gid);
-    if (identity != NULL && identity->n_key != 1) {
+                  id != nullptr ? id : "-", client->s3.uid, client->s3.gid);
+    if (identity != nullptr && identity->n_key != 1) {
         (void)fprintf(file, " keys=%zu", identity->n_key);
     }
-    if (identity != NULL && identity->n_web > 0) {
+    if (identity != nullptr && identity->n_web > 0) {
         (void)fprintf(file, " web-identities=%zu", identity->n_web);
     }
-    if (identity != NULL && identity->policy[0] != '\0') {
+    if (identity != nullptr && identity->policy[0] != '\0') {
         (void)fputs(" policy=yes", file);
     }
     client_print_settings(client, file);
@@ -58,7 +58,7 @@ int s3_user_list(const struct tree_call *call, struct errmsg *msg)
     json_t *array;
     size_t n = 0;
 
-    if (users == NULL) {
+    if (users == nullptr) {
         errmsg_set(msg, "%s", err_text(ENOMEM));
         return -ENOMEM;
     }
@@ -68,7 +68,7 @@ int s3_user_list(const struct tree_call *call, struct errmsg *msg)
         }
     }
     SORT(users, n, by_name);
-    array = call->json ? json_array() : NULL;
+    array = call->json ? json_array() : nullptr;
     for (size_t i = 0; i < n; i++) {
         if (call->json) {
             json_append(&array,
@@ -127,7 +127,7 @@ static int inherit_owner(const struct tree_call *call,
         user->uid = reply->info[0]->attr->uid;
         user->gid = reply->info[0]->attr->gid;
     }
-    protobuf_c_message_free_unpacked(&reply->base, NULL);
+    protobuf_c_message_free_unpacked(&reply->base, nullptr);
     return 0;
 }
 
@@ -149,7 +149,7 @@ static int add_client(struct tree_call *call,
         return rc;
     }
     if (newest_map(call->rpc, &call->map) != 0 ||
-        client_find(call->map, wanted->name, ret_client, NULL) != 0) {
+        client_find(call->map, wanted->name, ret_client, nullptr) != 0) {
         errmsg_set(msg,
                    "client '%s' was added but has no key yet: repeat the "
                    "command",
@@ -175,7 +175,8 @@ static int prepare_client(struct tree_call *call,
     const struct cluster_client_entry *entry;
     int rc;
 
-    user.owns_client = client_find(call->map, wanted->name, &entry, NULL) != 0;
+    user.owns_client =
+        client_find(call->map, wanted->name, &entry, nullptr) != 0;
     rc = user.owns_client ? add_client(call, wanted, &user, &entry, msg)
                           : check_client(entry, wanted, msg);
     if (rc == 0 && !wanted->has_owner) {
@@ -200,7 +201,7 @@ int s3_user_put(struct tree_call *call,
     if (rc != 0) {
         return rc;
     }
-    if (s3_key_find_user(call->map, wanted->name, &found, NULL) == 0) {
+    if (s3_key_find_user(call->map, wanted->name, &found, nullptr) == 0) {
         client = *found;
         client.s3.uid = wanted->has_owner ? wanted->uid : client.s3.uid;
         client.s3.gid = wanted->has_owner ? wanted->gid : client.s3.gid;
@@ -227,14 +228,14 @@ static int add_user(struct tree_call *call,
     if (rc != 0) {
         return rc;
     }
-    if (s3_key_find_user(call->map, name, &edit->client, NULL) == 0) {
+    if (s3_key_find_user(call->map, name, &edit->client, nullptr) == 0) {
         errmsg_set(msg,
                    "S3 user '%s' already exists: gabion s3 user show prints "
                    "its keys",
                    name);
         return -EEXIST;
     }
-    edit->identity = s3_identity_copy(&edit->arena, NULL);
+    edit->identity = s3_identity_copy(&edit->arena, nullptr);
     rc = s3_key_issue(edit, &key, msg);
     if (rc == 0) {
         rc = s3_user_put(call, &request->client, edit->identity, msg);
@@ -268,7 +269,7 @@ int s3_user_remove(const struct tree_call *call, struct errmsg *msg)
     }
     return client->s3.owns_client
                ? client_remove(call->rpc, call->map, client->name, msg)
-               : s3_identity_save(call, client, NULL, msg);
+               : s3_identity_save(call, client, nullptr, msg);
 }
 
 int s3_user_ensure(const struct tree_call *call,
@@ -279,7 +280,8 @@ int s3_user_ensure(const struct tree_call *call,
     struct tree_call copy = *call;
 
     copy.request = request;
-    return s3_key_find_user(call->map, request->client.name, &client, NULL) != 0
+    return s3_key_find_user(call->map, request->client.name, &client,
+                            nullptr) != 0
                ? s3_user_add(&copy, msg)
                : 0;
 }
@@ -291,7 +293,7 @@ int s3_user_check_pair(const struct tree_call *call,
     struct access_key_master master;
     int rc = s3_master_read(call, &master, msg);
 
-    if (rc != 0 || pair.id == NULL) {
+    if (rc != 0 || pair.id == nullptr) {
         return rc;
     }
     for (size_t i = 0; i < call->map->n_clients; i++) {
@@ -324,7 +326,7 @@ bool s3_user_has_variable(const char *text)
     bool has_variable = true; /* the safe result without memory */
 
     if (regcomp(&regex, pattern, REG_EXTENDED | REG_NOSUB) == 0) {
-        has_variable = regexec(&regex, text, 0, NULL, 0) != REG_NOMATCH;
+        has_variable = regexec(&regex, text, 0, nullptr, 0) != REG_NOMATCH;
         regfree(&regex);
     }
     return has_variable;
@@ -334,7 +336,7 @@ static const char *read_variable(const char *name)
 {
     const char *value = getenv(name); /* NOLINT: one thread */
 
-    return value != NULL && *value != '\0' ? value : NULL;
+    return value != nullptr && *value != '\0' ? value : nullptr;
 }
 
 int s3_user_read_pair(struct access_key_pair *ret_pair, struct errmsg *msg)
@@ -343,15 +345,15 @@ int s3_user_read_pair(struct access_key_pair *ret_pair, struct errmsg *msg)
     const char *secret = read_variable("GABION_S3_SECRET_KEY");
 
     *ret_pair = (struct access_key_pair){ id, secret };
-    if (id == NULL && secret == NULL) {
+    if (id == nullptr && secret == nullptr) {
         return 0;
     }
-    if (id == NULL || !access_key_is_importable(id)) {
+    if (id == nullptr || !access_key_is_importable(id)) {
         return argument_refuse("GABION_S3_ACCESS_KEY must have 3 to 64 "
                                "letters, digits and characters of -_.@",
                                msg);
     }
-    if (secret == NULL || !access_key_is_secret(secret)) {
+    if (secret == nullptr || !access_key_is_secret(secret)) {
         return argument_refuse("GABION_S3_SECRET_KEY must have 8 to 128 "
                                "printable ASCII characters",
                                msg);

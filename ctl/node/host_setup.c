@@ -15,10 +15,10 @@
 /* The packaged unit reads the configuration only from NODE_FILES_DIR. */
 static bool has_units(const struct host_setup *setup)
 {
-    char *real = realpath(setup->dir, NULL);
-    char *standard = realpath(NODE_FILES_DIR, NULL);
+    char *real = realpath(setup->dir, nullptr);
+    char *standard = realpath(NODE_FILES_DIR, nullptr);
     bool is_same =
-        real != NULL && standard != NULL && strcmp(real, standard) == 0;
+        real != nullptr && standard != nullptr && strcmp(real, standard) == 0;
 
     free(real);
     free(standard);
@@ -85,7 +85,7 @@ int host_setup_assign(const struct host_setup *setup,
 {
     int rc = node_files_chown(data, msg);
 
-    if (rc == 0 && metadata != NULL) {
+    if (rc == 0 && metadata != nullptr) {
         rc = node_files_chown(metadata, msg);
     }
     return rc == 0 && has_units(setup)
@@ -102,11 +102,11 @@ int host_setup_put_node(const struct host_setup *setup,
     const struct host_disks *disks = setup->disks;
     const struct node_files_conf conf = {
         .id = node,
-        .data = disks->n > 0 ? disks->data[index] : NULL,
+        .data = disks->n > 0 ? disks->data[index] : nullptr,
         .metadata = disks->metadata,
         .has_authority = has_authority,
     };
-    int rc = conf.data != NULL
+    int rc = conf.data != nullptr
                  ? host_setup_assign(setup, node, conf.data, conf.metadata, msg)
                  : 0;
 
@@ -158,8 +158,8 @@ static bool wait_registered(const char *dir, uint32_t first, uint32_t n)
     char conf[NODE_FILES_PATH_SIZE];
     char identity[NODE_FILES_PATH_SIZE];
 
-    return node_files_path(dir, "cluster.conf", conf, NULL) == 0 &&
-           node_files_identity(dir, first, identity, NULL) == 0 &&
+    return node_files_path(dir, "cluster.conf", conf, nullptr) == 0 &&
+           node_files_identity(dir, first, identity, nullptr) == 0 &&
            node_wait_registered(conf, identity, first, n, REGISTER_MS);
 }
 
@@ -206,12 +206,12 @@ int host_setup_parse(const struct tree_call *call,
     const char *metadata = tree_call_option(call, "metadata");
 
     *ret_setup = (struct host_setup){
-        .dir = dir != NULL ? dir : NODE_FILES_DIR,
+        .dir = dir != nullptr ? dir : NODE_FILES_DIR,
         .disks = disks,
         .is_manual = tree_call_has(call, "no-start"),
         .file = stdout,
     };
-    if (metadata == NULL) {
+    if (metadata == nullptr) {
         return 0;
     }
     if (disks->n == 0) {
@@ -219,5 +219,5 @@ int host_setup_parse(const struct tree_call *call,
         return -EINVAL;
     }
     disks->metadata = strdup(metadata);
-    return disks->metadata != NULL ? 0 : -ENOMEM;
+    return disks->metadata != nullptr ? 0 : -ENOMEM;
 }

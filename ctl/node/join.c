@@ -30,7 +30,7 @@ int join_make_token(const char *authority,
                     char text[JOIN_TOKEN_SIZE],
                     struct errmsg *msg)
 {
-    struct authority *loaded = NULL;
+    struct authority *loaded = nullptr;
     int rc = authority_load(authority, &loaded, msg);
 
     if (rc == 0) {
@@ -52,7 +52,7 @@ void join_print_command(const char *token,
     for (uint32_t i = 1; i <= n_nodes && has_data; i++) {
         (void)fprintf(file, "%sDIR%" PRIu32, i == 1 ? " --data " : ",", i);
     }
-    if (metadata != NULL) {
+    if (metadata != nullptr) {
         (void)fprintf(file, " --metadata %s", metadata);
     }
     (void)fputc('\n', file);
@@ -120,7 +120,7 @@ static int send_request(struct rpc_client *rpc,
         rc = reply->error > 0 && reply->error < 4096 ? -reply->error : -EPROTO;
         errmsg_set(msg, "%s refused the join: %s", address,
                    reply->detail[0] != '\0' ? reply->detail : err_text(rc));
-        gabion__join_reply__free_unpacked(reply, NULL);
+        gabion__join_reply__free_unpacked(reply, nullptr);
         return rc;
     }
     *ret_reply = reply;
@@ -133,9 +133,9 @@ static int join_host(const char *host,
                      Gabion__JoinReply **ret_reply,
                      struct errmsg *msg)
 {
-    struct identity *anonymous = NULL;
-    struct rpc_client *rpc = NULL;
-    char *address = NULL;
+    struct identity *anonymous = nullptr;
+    struct rpc_client *rpc = nullptr;
+    char *address = nullptr;
     int rc = join_address(host, &address);
 
     if (rc == 0) {
@@ -166,7 +166,7 @@ static int put_cluster_conf(const char *dir,
                             struct errmsg *msg)
 {
     char path[NODE_FILES_PATH_SIZE];
-    struct cluster_map *map = NULL;
+    struct cluster_map *map = nullptr;
     int rc = node_files_path(dir, "cluster.conf", path, msg);
 
     if (rc != 0) {
@@ -181,7 +181,7 @@ static int put_cluster_conf(const char *dir,
                        path);
             rc = -EEXIST;
         }
-        if (rc != 0 || cluster_map_node(map, node) != NULL) {
+        if (rc != 0 || cluster_map_node(map, node) != nullptr) {
             cluster_map_unref(map);
             return rc;
         }
@@ -260,7 +260,7 @@ static bool has_identity(const char *dir, const struct attempt *attempt)
     char path[NODE_FILES_PATH_SIZE];
 
     return node_files_identity(dir, attempt->token.node + attempt->offset, path,
-                               NULL) == 0 &&
+                               nullptr) == 0 &&
            access(path, F_OK) == 0;
 }
 
@@ -281,7 +281,7 @@ static bool has_joined(const char *dir, const struct attempt *attempt)
         }
     }
     node_files_list_clear(&list);
-    return has_conf && node_files_identity(dir, node, path, NULL) == 0 &&
+    return has_conf && node_files_identity(dir, node, path, nullptr) == 0 &&
            stat(path, &identity) == 0 &&
            identity.st_mtime + 1 >= (time_t)(attempt->token.made_ms / 1000);
 }
@@ -292,7 +292,7 @@ static int join_node(struct attempt *attempt,
                      const struct host_setup *setup,
                      struct errmsg *msg)
 {
-    Gabion__JoinReply *reply = NULL;
+    Gabion__JoinReply *reply = nullptr;
     int rc = key_request_new(&attempt->key);
 
     if (rc != 0) {
@@ -302,10 +302,10 @@ static int join_node(struct attempt *attempt,
     for (size_t i = 0; i < n_hosts && rc == -EHOSTUNREACH; i++) {
         rc = join_host(hosts[i], attempt, &reply, msg);
     }
-    if (reply != NULL) {
+    if (reply != nullptr) {
         rc = put_files(setup, attempt, reply, msg);
         explicit_bzero(reply->keys, strlen(reply->keys));
-        gabion__join_reply__free_unpacked(reply, NULL);
+        gabion__join_reply__free_unpacked(reply, nullptr);
     } else if (rc == -EEXIST && attempt->offset + 1 < attempt->token.n_nodes &&
                has_identity(setup->dir, attempt)) {
         rc = 0; /* an earlier run has failed at a later node */

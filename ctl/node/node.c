@@ -120,7 +120,7 @@ int node_add_one(struct rpc_client *rpc,
         .weight = node->weight != 0 ? node->weight : usual_weight(map));
     if (rc == 0) {
         *ret_id = reply->node;
-        gabion__add_node_reply__free_unpacked(reply, NULL);
+        gabion__add_node_reply__free_unpacked(reply, nullptr);
     }
     return rc;
 }
@@ -143,7 +143,7 @@ static void print_next_steps(const struct tree_call *call,
                        first + n - 1);
     }
     (void)fprintf(file, "node%s %s added. ", n > 1 ? "s" : "", ids);
-    if (token == NULL) {
+    if (token == nullptr) {
         (void)fprintf(file,
                       "On the machine that has authority.pem, create a token:\n"
                       "\n"
@@ -152,10 +152,10 @@ static void print_next_steps(const struct tree_call *call,
                       ids);
     }
     (void)fprintf(file, "%s, on %s, run:\n\n",
-                  token != NULL ? "Within a day" : "Then", wanted->address);
-    issuer = issuer != NULL ? issuer : &call->map->nodes[0];
-    join_print_command(token != NULL ? token : "TOKEN", issuer->address, n,
-                       true, NULL, file);
+                  token != nullptr ? "Within a day" : "Then", wanted->address);
+    issuer = issuer != nullptr ? issuer : &call->map->nodes[0];
+    join_print_command(token != nullptr ? token : "TOKEN", issuer->address, n,
+                       true, nullptr, file);
     (void)fputs("\nAdd --metadata DIR to keep the metadata on a faster disk.",
                 file);
     (void)fputs("\nOnce a node is up, data moves to it, and it takes over any "
@@ -171,7 +171,7 @@ static int print_added(const struct tree_call *call,
     char token[JOIN_TOKEN_SIZE] = "";
     int rc = 0;
 
-    if (call->authority != NULL) {
+    if (call->authority != nullptr) {
         cluster_time_try(call->identity, call->seeds, call->n_seeds);
         rc = join_make_token(call->authority, first, n, JOIN_VALID_S, token,
                              msg);
@@ -180,13 +180,13 @@ static int print_added(const struct tree_call *call,
         json_t *object = json_pack("{s:o, s:o}", "node", json_uint(first),
                                    "disks", json_uint(n));
 
-        if (call->authority != NULL) {
+        if (call->authority != nullptr) {
             json_put(&object, "token", json_text(token));
         }
         json_print(object, call->file);
     } else if (rc == 0) {
         print_next_steps(call, first, n,
-                         call->authority != NULL ? token : NULL);
+                         call->authority != nullptr ? token : nullptr);
     }
     return rc;
 }
@@ -198,7 +198,7 @@ static int check_spelling(const struct cluster_map *map,
     struct cluster_node *nodes = calloc(map->n_nodes + 1, sizeof *nodes);
     int rc;
 
-    if (nodes == NULL) {
+    if (nodes == nullptr) {
         errmsg_set(msg, "out of memory");
         return -ENOMEM;
     }
@@ -252,7 +252,7 @@ int node_declare_dead(struct rpc_client *rpc,
                       uint32_t node,
                       struct errmsg *msg)
 {
-    return CALL_DECLARE_DEAD(TO_PLANNER(rpc, map, msg), NULL, .node = node);
+    return CALL_DECLARE_DEAD(TO_PLANNER(rpc, map, msg), nullptr, .node = node);
 }
 
 int node_dead(const struct tree_call *call, struct errmsg *msg)
@@ -278,7 +278,7 @@ static bool fits_in_class(struct cluster_space *space,
 {
     const struct cluster_node *node = cluster_map_node(map, id);
     const struct objio_policy widest = {
-        .k = node != NULL ? map->classes[node->disk_class].n_assigned : 0
+        .k = node != nullptr ? map->classes[node->disk_class].n_assigned : 0
     };
 
     if (widest.k == 0) {
@@ -321,7 +321,7 @@ static int change_node(const struct tree_call *call,
 {
     const struct node_request *wanted = call->request;
     int rc = CALL_CHANGE_NODE(
-        TO_PLANNER(call->rpc, call->map, msg), NULL, .node = wanted->node,
+        TO_PLANNER(call->rpc, call->map, msg), nullptr, .node = wanted->node,
         .change = change, .weight = weight,
         .allows_pair = status_disks_are_served(call->map, wanted->node));
 
@@ -340,7 +340,7 @@ static int check_drain(const struct tree_call *call,
     int rc = check_room(call->rpc, call->map, node, msg);
 
     /* The cluster refuses a drain that leaves too few nodes, and says why. */
-    if (rc != 0 || cluster_map_node(call->map, node) == NULL ||
+    if (rc != 0 || cluster_map_node(call->map, node) == nullptr ||
         change_check_count_usable(call->map, node) <
             call->map->policy.k + call->map->policy.m) {
         return rc;
@@ -348,7 +348,7 @@ static int check_drain(const struct tree_call *call,
     rc = change_check_collect(call->rpc, call->map, &status, msg);
     if (rc == 0) {
         rc = change_check_run(&status, &change, tree_call_has(call, "yes"),
-                              call->json ? NULL : call->file, msg);
+                              call->json ? nullptr : call->file, msg);
         status_clear(&status);
     }
     return rc;
@@ -399,14 +399,14 @@ int node_measure_again(struct rpc_client *rpc,
     const struct cluster_node *node = cluster_map_node(map, id);
     int rc = 0;
 
-    if (node != NULL &&
+    if (node != nullptr &&
         node->weight_source == GABION__WEIGHT_SOURCE__WEIGHT_MEASURED) {
-        rc = CALL_CHANGE_NODE(TO_PLANNER(rpc, map, msg), NULL, .node = id,
+        rc = CALL_CHANGE_NODE(TO_PLANNER(rpc, map, msg), nullptr, .node = id,
                               .change = GABION__NODE_CHANGE__NODE_WEIGH_DISK);
     }
-    if (rc == 0 && node != NULL &&
+    if (rc == 0 && node != nullptr &&
         node->class_source == GABION__CLASS_SOURCE__CLASS_DETECTED) {
-        rc = CALL_CHANGE_NODE(TO_PLANNER(rpc, map, msg), NULL, .zoned = &id,
+        rc = CALL_CHANGE_NODE(TO_PLANNER(rpc, map, msg), nullptr, .zoned = &id,
                               .n_zoned = 1,
                               .change = GABION__NODE_CHANGE__NODE_CLASS);
     }
@@ -421,7 +421,7 @@ int node_remove(const struct tree_call *call, struct errmsg *msg)
 
 int node_spread(const struct tree_call *call, struct errmsg *msg)
 {
-    int rc = CALL_CHANGE_NODE(TO_PLANNER(call->rpc, call->map, msg), NULL,
+    int rc = CALL_CHANGE_NODE(TO_PLANNER(call->rpc, call->map, msg), nullptr,
                               .change = GABION__NODE_CHANGE__NODE_SPREAD);
 
     if (rc == 0 && call->json) {
@@ -476,7 +476,7 @@ static int change_named(const struct tree_call *call,
     }
     return rc != 0 ? rc
                    : call_change_node(TO_PLANNER(call->rpc, map, msg), &request,
-                                      NULL);
+                                      nullptr);
 }
 
 int node_zone(const struct tree_call *call, struct errmsg *msg)

@@ -208,8 +208,8 @@ static int parse_join(struct tree_call *call,
     const char *clean = argument_clean_token(&call->arena, text);
     struct join_token token;
 
-    if (request->token == NULL && strlen(clean) > LABEL_LENGTH_MAX &&
-        strpbrk(clean, ".:,") == NULL) {
+    if (request->token == nullptr && strlen(clean) > LABEL_LENGTH_MAX &&
+        strpbrk(clean, ".:,") == nullptr) {
         request->token = clean;
         return join_token_parse(clean, &token, msg);
     }
@@ -220,7 +220,7 @@ static int check_join(struct tree_call *call, struct errmsg *msg)
 {
     struct node_request *request = call->request;
 
-    if (request->token == NULL || call->n_seeds == 0) {
+    if (request->token == nullptr || call->n_seeds == 0) {
         return argument_missing("a join token and the address of a node", msg);
     }
     return host_setup_parse(call, &request->disks, &request->setup, msg);

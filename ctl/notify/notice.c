@@ -67,11 +67,11 @@ static void set_subject(struct notice *notice,
 
 static char *format_details(const struct sample *sample)
 {
-    char *text = NULL;
+    char *text = nullptr;
     size_t size = 0;
     FILE *file = open_memstream(&text, &size);
 
-    if (file != NULL) {
+    if (file != nullptr) {
         status_print(&sample->status, false, file);
         (void)fclose(file);
     }
@@ -89,7 +89,7 @@ static struct notice summarize(const struct cluster_status *status)
     struct errmsg reasons;
 
     status_conditions_find(&findings, true);
-    for (const struct finding *finding = findings.first; finding != NULL;
+    for (const struct finding *finding = findings.first; finding != nullptr;
          finding = finding->next) {
         if (finding_is_warning(finding)) {
             add_warning(&all, finding);
@@ -135,5 +135,5 @@ struct notice notice_unreachable(const char *reason)
 void notice_close(struct notice *notice)
 {
     free(notice->details);
-    notice->details = NULL;
+    notice->details = nullptr;
 }

@@ -63,14 +63,14 @@ void notice_sender_init(struct notice_sender *sender, int64_t now_ms)
     sender->delivered = NOTICE_ALL_WELL;
     sender->delivered_ms = now_ms;
     sender->changed_ms = INT64_MAX;
-    rc = sender->state != NULL ? read_state(sender) : 0;
+    rc = sender->state != nullptr ? read_state(sender) : 0;
     if (rc != 0) {
         log_warn("ignoring the state file, so a restart repeats notifications "
                  "path=%s error=\"%s\"",
                  sender->state,
                  rc == -EBADMSG ? "gabion notify has not written it"
                                 : err_text(rc));
-        sender->state = NULL;
+        sender->state = nullptr;
     }
 }
 
@@ -94,7 +94,7 @@ static void deliver(struct notice_sender *sender,
 {
     struct errmsg msg;
 
-    if (sender->command != NULL &&
+    if (sender->command != nullptr &&
         notify_shell_run(sender->command, notice, NOTIFY_SHELL_TIMEOUT_MS,
                          &msg) != 0) {
         sender->pause_ms =
@@ -108,11 +108,11 @@ static void deliver(struct notice_sender *sender,
     sender->delivered_ms = now_ms;
     sender->changed_ms = INT64_MAX;
     sender->pause_ms = 0;
-    if (sender->file != NULL) {
+    if (sender->file != nullptr) {
         (void)fprintf(sender->file, "%s\n", notice->subject.text);
         (void)fflush(sender->file);
     }
-    if (sender->state != NULL) {
+    if (sender->state != nullptr) {
         write_state(sender);
     }
 }

@@ -47,7 +47,7 @@ static void watch_close(struct watch *watch)
 static struct notice observe(struct watch *watch)
 {
     struct errmsg why = { "out of memory" };
-    struct sample *now = NULL;
+    struct sample *now = nullptr;
 
     if (sample_take(&watch->sampler, watch->last, &now, &why) != 0) {
         return notice_unreachable(why.text);
@@ -75,7 +75,7 @@ static bool is_installed(const char *program)
     char *rest = arena_printf(&arena, "%s:" MAILER_DIRS, path ? path : "");
     bool is_found = false;
 
-    while (rest != NULL && !is_found) {
+    while (rest != nullptr && !is_found) {
         const char *dir = strsep(&rest, ":");
 
         is_found =
@@ -89,7 +89,7 @@ static bool is_installed(const char *program)
 const char *notify_find_mailer(void)
 {
     if (access(NOTIFY_SHELL, X_OK) != 0) {
-        return NULL;
+        return nullptr;
     }
     if (is_installed("sendmail")) {
         return "{ printf 'To: root\\nSubject: %s\\nContent-Type: text/plain; "
@@ -98,7 +98,7 @@ const char *notify_find_mailer(void)
     }
     return is_installed("mail") ? "PATH=$PATH:" MAILER_DIRS
                                   " mail -s \"$GABION_SUBJECT\" root"
-                                : NULL;
+                                : nullptr;
 }
 
 /* `word` has no special character. Only the shell knows its own commands. */
@@ -109,7 +109,7 @@ static int find_program(const char *word)
     struct errmsg unused;
     struct stat status;
 
-    if (strchr(word, '/') == NULL) {
+    if (strchr(word, '/') == nullptr) {
         (void)snprintf(query, sizeof query, "command -v %s >/dev/null", word);
         return notify_shell_run(query, &none, NOTIFY_SHELL_TIMEOUT_MS,
                                 &unused) == -EIO
@@ -163,7 +163,7 @@ void notify_watch(const struct notify_options *options, FILE *file)
 
         notice_sender_update(&sender, &notice, clock_mono_ms());
         notice_close(&notice);
-    } while (sigtimedwait(&signals, NULL, &pause) < 0);
+    } while (sigtimedwait(&signals, nullptr, &pause) < 0);
     watch_close(&watch);
 }
 
@@ -177,7 +177,7 @@ int notify_test(const struct notify_options *options,
 
     watch_init(&watch, options);
     notice = observe(&watch);
-    if (options->command != NULL) {
+    if (options->command != nullptr) {
         rc = notify_shell_run(options->command, &notice,
                               NOTIFY_SHELL_TIMEOUT_MS, msg);
     }

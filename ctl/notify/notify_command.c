@@ -46,15 +46,16 @@ static int check(struct tree_call *call, struct errmsg *msg)
     options->command = call->operands[0];
     options->state = tree_call_option(call, "state");
     options->delay_s = DELAY_S;
-    if (delay == NULL) {
+    if (delay == nullptr) {
         source = "GABION_NOTIFY_DELAY";
         delay = getenv(source); /* NOLINT: one thread */
     }
-    if (delay != NULL) {
+    if (delay != nullptr) {
         rc = argument_parse_seconds(source, delay, DELAY_S_MAX,
                                     &options->delay_s, msg);
     }
-    return rc == 0 && options->command != NULL ? notify_check_shell(msg) : rc;
+    return rc == 0 && options->command != nullptr ? notify_check_shell(msg)
+                                                  : rc;
 }
 
 static int run(const struct tree_call *call, struct errmsg *msg)

@@ -23,7 +23,7 @@ static char **make_environment(struct arena *arena, const struct notice *notice)
     size_t n = 0;
     char **list;
 
-    while (environ[n_inherited] != NULL) {
+    while (environ[n_inherited] != nullptr) {
         n_inherited++;
     }
     list = ARENA_NEW(arena, char *, n_inherited + 3);
@@ -46,10 +46,10 @@ static int start(const char *command,
                  pid_t *ret_pid)
 {
     struct arena arena = { 0 };
-    const char *const argv[] = { "sh", "-c", command, NULL };
+    const char *const argv[] = { "sh", "-c", command, nullptr };
     const char *text =
         arena_printf(&arena, "%s\n\n%s", notice->subject.text,
-                     notice->details != NULL ? notice->details : "");
+                     notice->details != nullptr ? notice->details : "");
     int input = memfd_create("notice", MFD_CLOEXEC);
     int rc = input >= 0 ? fd_pwrite_all(input, text, strlen(text), 0) : -errno;
     const struct spawn shell = {

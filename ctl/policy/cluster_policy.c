@@ -117,7 +117,7 @@ static int add_inode(struct walk *walk,
 {
     Gabion__Attr fetched;
 
-    if (attr == NULL) {
+    if (attr == nullptr) {
         int rc = light_client_look_up(walk->batch.client, ino, wire_text(""),
                                       &fetched);
 
@@ -147,13 +147,13 @@ static int visit(void *walk, uint64_t directory, const Gabion__DirEntry *entry)
  * inherits the new policy. */
 static int change_tree(struct walk *walk, const struct tree_path *path)
 {
-    int rc = add_inode(walk, path->ino, path->type, NULL);
+    int rc = add_inode(walk, path->ino, path->type, nullptr);
 
     while (rc == 0 && (rc = policy_batch_flush(&walk->batch)) == 0 &&
            walk->next.n > 0) {
         struct level level = walk->next;
 
-        walk->next = (struct level){ NULL, 0 };
+        walk->next = (struct level){ nullptr, 0 };
         for (size_t i = 0; rc == 0 && i < level.n; i++) {
             rc = light_client_list(walk->batch.client, level.directories[i],
                                    true, visit, walk);
@@ -193,7 +193,7 @@ int cluster_policy_set(const struct tree_call *call,
         walk.policy =
             (k != 0 ? policy_pack(k, m) : get_default(call)) | suffixes;
         /* The cluster checks its nodes and keys for the policy. */
-        rc = CALL_ADMIT_POLICY(TO_PLANNER(call->rpc, call->map, msg), NULL,
+        rc = CALL_ADMIT_POLICY(TO_PLANNER(call->rpc, call->map, msg), nullptr,
                                .policy = walk.policy);
         rc = rc == -ENOSPC ? -ERR_TOO_WIDE : rc;
     }
@@ -228,7 +228,7 @@ static int read_reserved(const struct tree_call *call,
 
     if (rc == 0) {
         *ret_size = reply->reserved;
-        gabion__read_accounts_reply__free_unpacked(reply, NULL);
+        gabion__read_accounts_reply__free_unpacked(reply, nullptr);
     }
     return rc;
 }
@@ -312,7 +312,7 @@ int cluster_policy_protect(const struct tree_call *call,
         struct tree_call on_root = *call;
 
         on_root.command = &(const struct tree_command){ 0 };
-        on_root.operands = (const char *const[]){ "/", NULL };
+        on_root.operands = (const char *const[]){ "/", nullptr };
         on_root.n_operands = 1;
         rc = trash_follow_policy_as(&on_root, 0, msg);
     }

@@ -93,11 +93,12 @@ static int parse_reals(const struct tree_call *call, struct errmsg *msg)
 
     for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
         const char *text = tree_call_option(call, rows[i].option);
-        char *end = NULL;
-        double value = text != NULL ? strtod(text, &end) : -1;
+        char *end = nullptr;
+        double value = text != nullptr ? strtod(text, &end) : -1;
 
-        if (text != NULL && (end == text || *end != '\0' ||
-                             !(value >= rows[i].min && value <= rows[i].max))) {
+        if (text != nullptr &&
+            (end == text || *end != '\0' ||
+             !(value >= rows[i].min && value <= rows[i].max))) {
             errmsg_set(msg,
                        "invalid --%s '%s': expected a number from %g to %g, "
                        "without a unit",
@@ -178,7 +179,7 @@ static uint32_t count_replicas(const struct tree_call *call,
 {
     const struct cluster_map *map = call->map;
 
-    return map != NULL && map->n_replicas < 2 * map->policy.m + 1
+    return map != nullptr && map->n_replicas < 2 * map->policy.m + 1
                ? basis->n_replicas
                : MAX(basis->n_replicas,
                      policy_choice_full_replicas(basis, policy));
@@ -315,7 +316,7 @@ static int collect(const struct tree_call *call,
                    struct errmsg *msg)
 {
     struct cluster_map *map = cluster_map_ref(call->map);
-    int rc = status->map != NULL ? newest_map(call->rpc, &map) : 0;
+    int rc = status->map != nullptr ? newest_map(call->rpc, &map) : 0;
 
     status_clear(status);
     if (rc == 0) {

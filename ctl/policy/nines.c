@@ -15,7 +15,7 @@ int nines_parse(const struct tree_call *call,
     const char *text = tree_call_option(call, "nines");
 
     *ret_nines = 0;
-    if (text == NULL) {
+    if (text == nullptr) {
         return 0;
     }
     return tree_call_has(call, "policy")

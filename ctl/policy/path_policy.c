@@ -80,7 +80,7 @@ static int set_one(const char *path,
                    struct errmsg *msg)
 {
     const char *name =
-        decrypts && getxattr(path, DECRYPT, NULL, 0) > 0 ? DECRYPT : NAME;
+        decrypts && getxattr(path, DECRYPT, nullptr, 0) > 0 ? DECRYPT : NAME;
 
     return setxattr(path, name, policy, strlen(policy), 0) == 0
                ? 0
@@ -91,7 +91,7 @@ static bool encrypts(const char *policy)
 {
     uint32_t k, m, suffixes;
 
-    return policy_parse_full(policy, &k, &m, &suffixes, NULL) == 0 &&
+    return policy_parse_full(policy, &k, &m, &suffixes, nullptr) == 0 &&
            (suffixes & POLICY_ENCRYPTED) != 0;
 }
 
@@ -106,7 +106,8 @@ struct wish {
 static const char *add_encryption(const char *policy, struct arena *arena)
 {
     const char *cold = strcasestr(policy, "then");
-    int length = (int)(cold != NULL ? (size_t)(cold - policy) : strlen(policy));
+    int length =
+        (int)(cold != nullptr ? (size_t)(cold - policy) : strlen(policy));
 
     return arena_printf(arena, "%.*s,encrypted %s", length, policy,
                         policy + length);
@@ -120,7 +121,7 @@ static int grant(const char *path, struct wish *wish, struct errmsg *msg)
     bool keeps;
     int rc;
 
-    if (wish->encrypted != NULL &&
+    if (wish->encrypted != nullptr &&
         getxattr(path, NAME, old, sizeof old - 1) < 0) {
         return explain(path, errno, msg);
     }
@@ -143,7 +144,7 @@ static bool is_selected(const struct selection *selection, const FTSENT *entry)
 {
     const char *code = selection->code;
 
-    if (code == NULL) {
+    if (code == nullptr) {
         return entry->fts_info == FTS_F || entry->fts_info == FTS_D;
     }
     for (const char *c = entry->fts_path + strlen(selection->root);
@@ -165,7 +166,7 @@ static int set_below(FTS *tree,
     uint64_t n_failed = 0;
     int first_rc = 0;
 
-    while ((entry = fts_read(tree)) != NULL) {
+    while ((entry = fts_read(tree)) != nullptr) {
         int rc = 0;
 
         if (entry->fts_info == FTS_DNR || entry->fts_info == FTS_ERR) {
@@ -194,13 +195,13 @@ static int set_selected(struct selection selection,
                         FILE *errors,
                         struct errmsg *msg)
 {
-    char *paths[] = { selection.root, NULL };
-    int follow = selection.code == NULL ? FTS_COMFOLLOW : 0;
-    FTS *tree =
-        fts_open(paths, FTS_PHYSICAL | follow | FTS_NOCHDIR | FTS_XDEV, NULL);
+    char *paths[] = { selection.root, nullptr };
+    int follow = selection.code == nullptr ? FTS_COMFOLLOW : 0;
+    FTS *tree = fts_open(paths, FTS_PHYSICAL | follow | FTS_NOCHDIR | FTS_XDEV,
+                         nullptr);
     int rc;
 
-    if (tree == NULL) {
+    if (tree == nullptr) {
         rc = -errno;
         errmsg_set(msg, "%s: %s", selection.root, err_text(rc));
         return rc;
@@ -290,9 +291,9 @@ static int path_policy_set(const struct tree_call *call,
         errmsg_set(msg, "%s", err_text(ENAMETOOLONG));
         return -ENAMETOOLONG;
     }
-    rc = set_selected((struct selection){ copy, NULL }, wish, errors, msg);
+    rc = set_selected((struct selection){ copy, nullptr }, wish, errors, msg);
     set_trash(path, policy, call->identity, errors);
-    if (!encrypts(policy) || realpath(path, copy) == NULL) {
+    if (!encrypts(policy) || realpath(path, copy) == nullptr) {
         return rc;
     }
     for (int i = 1; copy[i] != '\0'; i++) {
@@ -308,7 +309,7 @@ static int path_policy_set(const struct tree_call *call,
 static bool is_in_cluster(const char *path)
 {
     return path[0] == '/' && !local_path_is_on_mount(path) &&
-           getxattr(path, NAME, NULL, 0) < 0;
+           getxattr(path, NAME, nullptr, 0) < 0;
 }
 
 /* On a mount only -R needs an identity, for the trash. */
@@ -328,11 +329,11 @@ static int check_policy(struct tree_call *call, struct errmsg *msg)
                        ? TREE_SEEDS_OPTIONAL
                        : TREE_LOCAL;
     if (tree_call_has(call, "decrypt") &&
-        (policy == NULL || encrypts(policy))) {
+        (policy == nullptr || encrypts(policy))) {
         return argument_refuse("--decrypt needs a policy without encryption",
                                msg);
     }
-    if (policy != NULL) {
+    if (policy != nullptr) {
         return argument_check_policy(call, policy, msg);
     }
     return is_recursive ? argument_refuse("-R needs a policy to set", msg) : 0;
@@ -344,19 +345,19 @@ static int check(struct tree_call *call, struct errmsg *msg)
     const char *cold = tree_call_option(call, "cold");
     const char *after = tree_call_option(call, "after");
 
-    if (cold == NULL && after != NULL) {
+    if (cold == nullptr && after != nullptr) {
         return argument_refuse("--after needs --cold", msg);
     }
-    if (cold != NULL && call->operands[1] == NULL) {
+    if (cold != nullptr && call->operands[1] == nullptr) {
         return argument_refuse("--cold needs a hot policy to set", msg);
     }
-    if (cold != NULL) {
+    if (cold != nullptr) {
         const char **operands = ARENA_NEW(&call->arena, const char *, 3);
 
         operands[0] = call->operands[0];
         operands[1] =
             arena_printf(&call->arena, "%s then %s after %s", call->operands[1],
-                         cold, after != NULL ? after : "30d");
+                         cold, after != nullptr ? after : "30d");
         call->operands = operands;
     }
     return check_policy(call, msg);
@@ -364,7 +365,7 @@ static int check(struct tree_call *call, struct errmsg *msg)
 
 static bool wants_output(const struct tree_call *call)
 {
-    return call->operands[1] == NULL || call->json;
+    return call->operands[1] == nullptr || call->json;
 }
 
 static void print(const struct tree_call *call,
@@ -397,7 +398,7 @@ static int run_on_mount(const struct tree_call *call,
     struct arena arena = { 0 };
     int rc = 0;
 
-    if (wish.policy != NULL) {
+    if (wish.policy != nullptr) {
         if (!encrypts(wish.policy) && !wish.decrypts) {
             wish.encrypted = add_encryption(wish.policy, &arena);
         }
@@ -426,7 +427,7 @@ static int run_in_cluster(struct tree_call call,
             call.operands[0]);
         rc = -ENOENT;
     }
-    if (rc == 0 && call.operands[1] != NULL) {
+    if (rc == 0 && call.operands[1] != nullptr) {
         rc = cluster_policy_set(&call, &path, msg);
     }
     if (rc == 0 && wants_output(&call)) {

@@ -32,8 +32,8 @@ void children_close(struct children *children)
 void children_add(struct children *children, struct child *child)
 {
     assert(children->n < CHILDREN_MAX && child->pid == 0);
-    assert(child->main != NULL);
-    assert(child->name == NULL || child->ready_text != NULL);
+    assert(child->main != nullptr);
+    assert(child->name == nullptr || child->ready_text != nullptr);
     for (size_t i = 0; i < children->n; i++) {
         assert(children->list[i] != child);
     }
@@ -50,26 +50,26 @@ static void relay_line(const struct children *children, struct child *child)
 
     child->line[child->line_size] = '\0';
     child->line_size = 0;
-    is_routine =
-        strstr(line, "Z info audit ") != NULL || strstr(line, "Z warn ") != NULL
-            ? children->is_quiet
-            : strstr(line, "Z info ") != NULL;
+    is_routine = strstr(line, "Z info audit ") != nullptr ||
+                         strstr(line, "Z warn ") != nullptr
+                     ? children->is_quiet
+                     : strstr(line, "Z info ") != nullptr;
     if ((!child->is_ready || child->is_down) &&
-        strstr(line, child->ready_text) != NULL) {
+        strstr(line, child->ready_text) != nullptr) {
         child->is_ready = true;
         child->is_down = false;
         is_routine = true;
-    } else if (child->down_text != NULL &&
-               strstr(line, child->down_text) != NULL) {
+    } else if (child->down_text != nullptr &&
+               strstr(line, child->down_text) != nullptr) {
         child->is_down = true;
     }
-    if (!is_routine && strstr(line, "Z warn ") == NULL &&
-        strstr(line, "Z info ") == NULL) {
+    if (!is_routine && strstr(line, "Z warn ") == nullptr &&
+        strstr(line, "Z info ") == nullptr) {
         const char *text = strstr(line, "Z error ");
 
         child->n_errors++;
         errmsg_set(&child->last_error, "%s",
-                   text != NULL ? text + strlen("Z error ") : line);
+                   text != nullptr ? text + strlen("Z error ") : line);
     }
     if (children->is_verbose || !is_routine) {
         (void)fprintf(stderr, "[%s] %s\n", child->name, line);
@@ -117,7 +117,7 @@ static void handle_end(struct child *child, int status)
     child->status = status;
     child->n_ends++;
     child->is_down = true;
-    if (child->name == NULL || child->start_ms == INT64_MAX) {
+    if (child->name == nullptr || child->start_ms == INT64_MAX) {
         child->start_ms = INT64_MAX;
         return;
     }

@@ -46,7 +46,7 @@ int disk_steps_find_new(struct server_disks *disks,
     uint32_t node = 0;
     int rc = fstab_check_mounted(path, msg);
 
-    if (rc == 0 && disks->metadata != NULL) {
+    if (rc == 0 && disks->metadata != nullptr) {
         rc = host_disks_check_apart(path, disks->metadata, msg);
     }
     if (rc == 0 && !disks->has_units && !server_files_is_missing(path)) {
@@ -125,10 +125,10 @@ static int switch_disk(struct disk_steps *steps,
     int rc;
 
     steps->old = server_disks_find(steps->disks, plan->node);
-    before = steps->old != NULL ? *steps->old : before;
+    before = steps->old != nullptr ? *steps->old : before;
     rc = steps->runner->stop(steps, msg);
     if (rc == 0 && plan->is_copied) {
-        assert(steps->old != NULL && steps->old != steps->new);
+        assert(steps->old != nullptr && steps->old != steps->new);
         rc = run(steps, TASK_COPY, msg);
     } else if (rc == 0 && before.state != DISK_ACTIVE && !is_forced) {
         rc = run(steps, TASK_CHECK_LOSS, msg);
@@ -136,7 +136,7 @@ static int switch_disk(struct disk_steps *steps,
     if (rc == 0) {
         rc = steps->runner->assign(steps, msg);
     }
-    if (rc != 0 && plan->is_copied && steps->old != NULL) {
+    if (rc != 0 && plan->is_copied && steps->old != nullptr) {
         (void)steps->runner->start(steps, steps->old, &(struct errmsg){ "" });
     }
     /* The rebuild of a unit is undone by mounting the old disk again. */
@@ -152,15 +152,16 @@ static int replace(struct disk_steps *steps, bool is_forced, struct errmsg *msg)
     struct server_disks *disks = steps->disks;
     struct server_task *plan = &steps->plan;
     const struct server_disk *old =
-        plan->node != 0 ? server_disks_find(disks, plan->node) : NULL;
+        plan->node != 0 ? server_disks_find(disks, plan->node) : nullptr;
     bool has_copy = host_copy_exists(server_files_copy(disks, steps->new));
     /* By a change that was then interrupted. */
     bool is_assigned = has_copy && old == steps->new;
     int rc = 0;
 
-    assert(steps->new != NULL);
+    assert(steps->new != nullptr);
     plan->keeps_blocks = plan->is_copied =
-        is_assigned || (has_copy && old != NULL && old->state == DISK_ACTIVE);
+        is_assigned ||
+        (has_copy && old != nullptr && old->state == DISK_ACTIVE);
     plan->successor = (size_t)(steps->new - disks->list);
     if (!is_assigned) {
         rc = run(steps, TASK_GIVE_UP, msg);

@@ -87,7 +87,7 @@ int key_links_put_vault(struct key_store *store,
 {
     const char *path = key_store_path(store, config, KEY_STORE_VAULT);
     struct vault full = *vault;
-    const char *text = NULL;
+    const char *text = nullptr;
     int rc;
     int fd;
 
@@ -197,8 +197,8 @@ static int remove_leftovers(struct key_store *store,
                             const char *pattern,
                             struct errmsg *msg)
 {
-    struct dirent **entries = NULL;
-    int n = scandir(dir, &entries, NULL, alphasort);
+    struct dirent **entries = nullptr;
+    int n = scandir(dir, &entries, nullptr, alphasort);
     int rc = n < 0 ? server_files_describe(-errno, dir, msg) : 0;
 
     for (int i = 0; i < n; i++) {
@@ -289,7 +289,7 @@ static int replace_link(const char *path,
     if (lstat(path, &status) != 0 || !S_ISLNK(status.st_mode)) {
         return 0;
     }
-    return source != NULL && !server_files_is_missing(source)
+    return source != nullptr && !server_files_is_missing(source)
                ? node_files_copy(source, path, msg)
                : server_files_describe(unlink(path) == 0 ? 0 : -errno, path,
                                        msg);
@@ -316,7 +316,7 @@ int key_links_move_in(struct key_store *store,
         rc = replace_link(key_store_path(store, disk->config, name),
                           i != VAULT_CONFIRMED
                               ? key_store_path(store, store->dir, name)
-                              : NULL,
+                              : nullptr,
                           msg);
     }
     return rc;
@@ -335,7 +335,8 @@ int key_links_resolve(struct key_store *store,
         const char *source = key_store_path(store, dir, name);
 
         if (strcmp(host_mounts_canonical(path, &store->arena), source) == 0) {
-            rc = replace_link(path, i != VAULT_CONFIRMED ? source : NULL, msg);
+            rc = replace_link(path, i != VAULT_CONFIRMED ? source : nullptr,
+                              msg);
         }
     }
     return rc;
@@ -356,7 +357,7 @@ int key_links_retire(struct key_store *store,
 
         if (lstat(key_store_path(store, store->dir, name), &status) != 0 ||
             !S_ISLNK(status.st_mode)) {
-            rc = replace_link(path, NULL, msg);
+            rc = replace_link(path, nullptr, msg);
         }
     }
     return rc == 0 && !is_stored_as(store, conf, SERVER_CONF)

@@ -39,7 +39,7 @@ static const char *read_text(struct key_store *store, const char *path)
     struct text_file file;
     const char *text = text_file_read(path, &file) == 0 && file.text[0] != '\0'
                            ? arena_strdup(&store->arena, file.text)
-                           : NULL;
+                           : nullptr;
 
     text_file_close(&file);
     return text;
@@ -52,7 +52,7 @@ static bool has_text(struct key_store *store,
     const char *stored =
         read_text(store, key_store_path(store, store->dir, name));
 
-    return stored != NULL && strcmp(stored, text) == 0;
+    return stored != nullptr && strcmp(stored, text) == 0;
 }
 
 static int put_former(struct key_store *store,
@@ -90,7 +90,7 @@ static int keep_unless(struct key_store *store,
     if (rc != 0) {
         return rc == -ENOENT ? 0 : server_files_describe(rc, path, msg);
     }
-    if (current == NULL || strcmp(file.text, current) != 0) {
+    if (current == nullptr || strcmp(file.text, current) != 0) {
         rc = put_former(store, name, file.text, file.size, msg);
     }
     text_file_close(&file);
@@ -129,8 +129,8 @@ int key_store_adopt(struct key_store *store,
 {
     const char *text = read_text(store, path);
 
-    return text != NULL ? put(store, name, text, msg)
-                        : key_store_set_aside(store, path, name, msg);
+    return text != nullptr ? put(store, name, text, msg)
+                           : key_store_set_aside(store, path, name, msg);
 }
 
 int key_store_check_replaces(struct key_store *store,
@@ -150,8 +150,8 @@ int key_store_check_replaces(struct key_store *store,
             return -ENOKEY;
         }
     }
-    if (other != NULL && server_copies_is_intact(path) &&
-        (keys == NULL || !key_merge_has_all(keys, other))) {
+    if (other != nullptr && server_copies_is_intact(path) &&
+        (keys == nullptr || !key_merge_has_all(keys, other))) {
         errmsg_set(msg, "%s has a key that %s/" NODE_FILES_KEYS " lacks", path,
                    store->dir);
         return -ENOKEY;
@@ -230,7 +230,7 @@ static bool find_recovery(struct key_store *store)
 {
     if ((read_recovery_in(store, store->dir, KEY_STORE_RECOVERY) &&
          open_vaults(store)) ||
-        (store->offered != NULL &&
+        (store->offered != nullptr &&
          key_store_read_recovery(store->offered, &store->recovery) == 0 &&
          open_vaults(store))) {
         return true;
@@ -302,7 +302,8 @@ static struct version read_version(struct key_store *store,
     struct version version = { .text = read_text(store, path) };
     struct stat status;
 
-    version.is_intact = version.text != NULL && server_copies_is_intact(path);
+    version.is_intact =
+        version.text != nullptr && server_copies_is_intact(path);
     if (may_prevail && lstat(path, &status) == 0 && S_ISREG(status.st_mode)) {
         version.time = status.st_ctim;
     }
@@ -315,7 +316,7 @@ static struct version sealed_version(struct key_store *store,
                                      enum vault_item item)
 {
     const char *text = store->vaults[index].items[item];
-    struct version version = { .text = text, .is_intact = text != NULL };
+    struct version version = { .text = text, .is_intact = text != nullptr };
     struct stat status;
 
     if (store->is_idle &&
@@ -328,8 +329,8 @@ static struct version sealed_version(struct key_store *store,
 
 static bool is_better(const struct version *a, const struct version *b)
 {
-    if (a->text == NULL || b->text == NULL) {
-        return a->text != NULL;
+    if (a->text == nullptr || b->text == nullptr) {
+        return a->text != nullptr;
     }
     if (a->is_intact != b->is_intact) {
         return a->is_intact;
@@ -386,7 +387,7 @@ static int gather(struct key_store *store,
     for (size_t i = 1; i < n; i++) {
         best = is_better(&versions[i], best) ? &versions[i] : best;
     }
-    if (best->text == NULL) {
+    if (best->text == nullptr) {
         errmsg_set(msg,
                    "%s is not on this machine, and the disks at hand do not "
                    "yield it: add a further disk, or give the right recovery "

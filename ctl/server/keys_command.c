@@ -49,7 +49,7 @@ static int check_copy(const struct cipher_key *key, struct errmsg *msg)
 
     if (isatty(STDIN_FILENO)) {
         (void)fputs("Recovery key, from your saved copy: ", stderr);
-        is_read = fgets(line, sizeof line, stdin) != NULL;
+        is_read = fgets(line, sizeof line, stdin) != nullptr;
     } else {
         line[fread(line, 1, sizeof line - 1, stdin)] = '\0';
         is_read = true;
@@ -83,11 +83,12 @@ static int confirm(const struct tree_call *call,
 static int run_on_server(const struct tree_call *call, struct errmsg *msg)
 {
     struct arena arena = { 0 };
-    const struct local_server *server = local_cluster_find_server(NULL, &arena);
+    const struct local_server *server =
+        local_cluster_find_server(nullptr, &arena);
     struct cipher_key key;
     int rc = -ENOENT;
 
-    if (server == NULL) {
+    if (server == nullptr) {
         errmsg_set(msg, "no gabion server of this user is running");
     } else if (key_store_read_recovery(
                    arena_printf(&arena, "%s/" KEY_STORE_RECOVERY, server->dir),

@@ -146,7 +146,8 @@ static int check_service_port(const char *option,
 {
     struct errmsg why = { "" };
 
-    if (address != NULL && rpc_address_diagnose(address, &why) == -EADDRINUSE) {
+    if (address != nullptr &&
+        rpc_address_diagnose(address, &why) == -EADDRINUSE) {
         errmsg_set(msg, "%s: choose another with %s ADDRESS:PORT", why.text,
                    option);
         return -EADDRINUSE;
@@ -203,13 +204,13 @@ static int start(struct server *server, struct errmsg *msg)
     int rc = 0;
 
     server_nodes_sync(nodes);
-    if (options->notify != NULL) {
+    if (options->notify != nullptr) {
         children_add(&nodes->children, &server->notifier);
     }
     while (rc == 0 && !server_nodes_have_started(nodes)) {
         rc = step_starting(nodes, server);
     }
-    if (rc == 0 && options->dashboard.listen != NULL) {
+    if (rc == 0 && options->dashboard.listen != nullptr) {
         rc = await(server, &server->dashboard);
     }
     if (rc == 0) {
@@ -219,7 +220,7 @@ static int start(struct server *server, struct errmsg *msg)
         }
         rc = finish(server, msg);
     }
-    if (rc == 0 && options->s3 != NULL) {
+    if (rc == 0 && options->s3 != nullptr) {
         rc = await(server, &server->gateway);
     }
     if (rc == -ECHILD) {
@@ -287,7 +288,7 @@ static int open_disks(struct server_nodes *nodes,
 int server_run(const struct server_options *options, struct errmsg *msg)
 {
     struct server *server = calloc(1, sizeof *server);
-    int rc = server != NULL
+    int rc = server != nullptr
                  ? children_init(&server->nodes.children, options->is_verbose)
                  : -ENOMEM;
 
@@ -304,7 +305,7 @@ int server_run(const struct server_options *options, struct errmsg *msg)
         }
         children_close(&server->nodes.children);
         rc = rc == -EINTR ? 0 : rc;
-        if (rc != 0 && rc != -EBUSY && options->notify != NULL) {
+        if (rc != 0 && rc != -EBUSY && options->notify != nullptr) {
             notify_failure(options->notify, server_state_notified(disks),
                            msg->text);
         }

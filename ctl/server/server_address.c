@@ -14,7 +14,7 @@ int server_address_read(struct server_disks *disks,
 {
     const char *path = server_files_path(disks, disk->config, SERVER_CONF);
     const struct cluster_node *node;
-    struct cluster_map *conf = NULL;
+    struct cluster_map *conf = nullptr;
     int rc = cluster_map_load(path, &conf, msg);
 
     if (rc != 0) {
@@ -26,7 +26,7 @@ int server_address_read(struct server_disks *disks,
                    "%s belongs to another cluster than the disks before it",
                    disk->path);
         rc = -EEXIST;
-    } else if (node == NULL) {
+    } else if (node == nullptr) {
         errmsg_set(msg, "%s has no node %" PRIu32, path, disk->node);
         rc = -ENOENT;
     } else {
@@ -74,7 +74,7 @@ static int rank(struct server_disks *disks, const char *address)
     char host[RPC_TARGET_SIZE_MAX];
 
     rpc_address_host(address, host);
-    if (disks->record != NULL && strcmp(host, disks->record->host) == 0) {
+    if (disks->record != nullptr && strcmp(host, disks->record->host) == 0) {
         return 3;
     }
     if (rpc_address_is_loopback(address)) {
@@ -90,18 +90,18 @@ static int find_current(struct server_disks *disks,
     int rc = -ENOENT;
 
     for (size_t i = 0; i < disks->n && rc != -EEXIST; i++) {
-        char *address = NULL;
+        char *address = nullptr;
 
         if (disks->list[i].node != 0) {
             rc = server_address_read(disks, &disks->list[i], &address, msg);
         }
-        if (address != NULL &&
-            (*ret_address == NULL ||
+        if (address != nullptr &&
+            (*ret_address == nullptr ||
              rank(disks, address) > rank(disks, *ret_address))) {
             *ret_address = address;
         }
     }
-    return *ret_address != NULL && rc != -EEXIST ? 0 : rc;
+    return *ret_address != nullptr && rc != -EEXIST ? 0 : rc;
 }
 
 /* Nodes on other hosts could not reach these on loopback. */
@@ -109,14 +109,14 @@ static int check_alone(struct server_disks *disks,
                        const char *current,
                        struct errmsg *msg)
 {
-    struct cluster_map *map = NULL;
-    int rc = server_copies_read_saved(disks, NULL, &map, msg);
+    struct cluster_map *map = nullptr;
+    int rc = server_copies_read_saved(disks, nullptr, &map, msg);
 
     for (size_t i = 0; rc == 0 && i < map->n_nodes; i++) {
         const struct cluster_node *node = &map->nodes[i];
 
-        if (server_disks_find(disks, node->id) == NULL &&
-            local_server_disk(disks->record, node->id) == NULL &&
+        if (server_disks_find(disks, node->id) == nullptr &&
+            local_server_disk(disks->record, node->id) == nullptr &&
             !rpc_address_is_loopback(node->address) &&
             rpc_address_host_key(node->address) !=
                 rpc_address_host_key(current)) {
@@ -134,13 +134,13 @@ static int check_alone(struct server_disks *disks,
 int server_address_choose(struct server_disks *disks, struct errmsg *msg)
 {
     const char *wanted = disks->options->address;
-    const char *current = NULL;
+    const char *current = nullptr;
     int rc = find_current(disks, &current, msg);
 
     if (rc != 0) {
         return rc;
     }
-    if (wanted != NULL &&
+    if (wanted != nullptr &&
         rpc_address_host_key(wanted) != rpc_address_host_key(current)) {
         rc = rpc_address_is_loopback(wanted) ? check_alone(disks, current, msg)
                                              : 0;
@@ -159,7 +159,7 @@ int server_address_choose(struct server_disks *disks, struct errmsg *msg)
 
 static bool has_port_of(const char *service, const char *address)
 {
-    return service != NULL &&
+    return service != nullptr &&
            rpc_address_port(service) == rpc_address_port(address);
 }
 

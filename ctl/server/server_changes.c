@@ -44,7 +44,7 @@ static int step(struct server_nodes *nodes, void *context)
     struct wait *wait = context;
     size_t n_active = count_active(&nodes->disks);
 
-    if (wait != NULL && n_active < MIN(wait->n_active, 3)) {
+    if (wait != nullptr && n_active < MIN(wait->n_active, 3)) {
         wait->n_active = 0;
         wait->task->deadline_ms =
             MIN(wait->task->deadline_ms, clock_mono_ms() + AFTER_FAILURE_MS);
@@ -119,7 +119,7 @@ static int reopen(struct server_nodes *nodes,
     struct server_disk *disk = server_disks_find(&nodes->disks, node);
     int rc;
 
-    if (disk == NULL || disk->state != DISK_ACTIVE) {
+    if (disk == nullptr || disk->state != DISK_ACTIVE) {
         errmsg_set(msg, "node %" PRIu32 " is down too: bring it back first",
                    node);
         return -EBUSY;
@@ -139,7 +139,7 @@ static int take_over(struct server_nodes *nodes,
                      struct errmsg *msg)
 {
     const char *history = nodes->disks.history;
-    struct server_disk *witness = NULL;
+    struct server_disk *witness = nullptr;
     struct server_disk *disk;
     struct errmsg why = { "" };
     int decided;
@@ -153,7 +153,7 @@ static int take_over(struct server_nodes *nodes,
         rc = reopen(nodes, plan->survivor, &disk, msg);
     }
     if (rc != 0) {
-        if (witness != NULL) {
+        if (witness != nullptr) {
             (void)activate(nodes, witness, &why);
         }
         return rc;
@@ -161,7 +161,7 @@ static int take_over(struct server_nodes *nodes,
     decided = server_history_begin_takeover(
         &nodes->disks, disk, witness, plan->kind == TASK_FIND_PARTNER, msg);
     /* Either may be the one that was receiving the metadata. */
-    if (decided != 0 && witness != NULL && nodes->disks.history == history &&
+    if (decided != 0 && witness != nullptr && nodes->disks.history == history &&
         server_history_begin_takeover(&nodes->disks, witness, disk,
                                       plan->kind == TASK_FIND_PARTNER,
                                       &why) == 0) {
@@ -180,7 +180,7 @@ static int give_up(struct server_nodes *nodes,
     struct server_disk *old = server_disks_find(&nodes->disks, plan->node);
 
     assert(plan->survivor != plan->node);
-    if (old != NULL) {
+    if (old != nullptr) {
         server_nodes_stop(nodes, old);
     }
     return take_over(nodes, plan, msg);
@@ -241,13 +241,13 @@ static int run_plan(struct disk_steps *steps, struct errmsg *msg)
     int rc;
 
     if (steps->plan.kind == TASK_COPY) {
-        return server_nodes_run_task(nodes, &steps->plan, step_copying, NULL,
+        return server_nodes_run_task(nodes, &steps->plan, step_copying, nullptr,
                                      msg);
     }
     if (steps->plan.kind != TASK_CHECK_LOSS) {
         return run_task(nodes, &steps->plan, msg);
     }
-    if (steps->old != NULL) {
+    if (steps->old != nullptr) {
         server_nodes_withhold(nodes, steps->old, "it is being replaced");
     }
     rc = run_task(nodes, &steps->plan, msg);
@@ -275,7 +275,7 @@ static int assign(struct disk_steps *steps, struct errmsg *msg)
 
     /* The old disk has come back, or the arrival of another has admitted it. */
     if (steps->plan.is_copied ? steps->old->state != DISK_OPEN
-                              : server_disks_find(disks, node) != NULL) {
+                              : server_disks_find(disks, node) != nullptr) {
         errmsg_set(msg,
                    "the disks have changed meanwhile: run the command again");
         return -EAGAIN;
@@ -327,7 +327,7 @@ void server_changes_drop_removed(struct server_nodes *nodes,
         const struct server_departure departure =
             server_departure_plan(&nodes->disks, task->removed[i]);
 
-        if (disk != NULL) {
+        if (disk != nullptr) {
             (void)fprintf(stderr, "note: %s is no longer part of the cluster\n",
                           disk->path);
             nodes->list[disk - nodes->disks.list].removed_node = disk->node;
@@ -351,7 +351,7 @@ void server_changes_follow_removals(struct server_nodes *nodes)
     struct server_task task = { .kind = TASK_FIND_REMOVED };
 
     if (nodes->disks.record->n_disks > 2 && !server_nodes_have_failed(nodes) &&
-        server_nodes_run_task(nodes, &task, step, NULL,
+        server_nodes_run_task(nodes, &task, step, nullptr,
                               &(struct errmsg){ "" }) == 0) {
         server_changes_drop_removed(nodes, &task);
     }
@@ -385,20 +385,20 @@ static int interpret(struct server_disks *disks,
             ? local_server_disk(disks->record, request->node)
             : local_server_disk_at(disks->record, request->old_path);
 
-    if (old == NULL && request->old_path[0] != '\0' &&
+    if (old == nullptr && request->old_path[0] != '\0' &&
         !local_server_has_replaced(disks->record, request->old_path) &&
-        server_disks_at(disks, request->old_path) == NULL) {
+        server_disks_at(disks, request->old_path) == nullptr) {
         errmsg_set(msg, "%s is not a disk of the server: see 'gabion status'",
                    request->old_path);
         return -ENOENT;
     }
-    *ret_node = old != NULL ? old->node : request->node;
+    *ret_node = old != nullptr ? old->node : request->node;
     if ((request->change & HOST_CHANGE_MASK) == HOST_DETACH) {
-        *ret_path = NULL;
+        *ret_path = nullptr;
     } else if (request->new_path[0] != '\0') {
         *ret_path = request->new_path;
-    } else if (old != NULL || request->old_path[0] != '\0') {
-        *ret_path = old != NULL ? old->path : request->old_path;
+    } else if (old != nullptr || request->old_path[0] != '\0') {
+        *ret_path = old != nullptr ? old->path : request->old_path;
     } else {
         errmsg_set(msg,
                    "the path of node %" PRIu32
@@ -415,18 +415,18 @@ int server_changes_apply(struct server_nodes *nodes,
 {
     static const struct disk_runner runner = { run_plan, stop, assign, start };
     struct change change = { .nodes = nodes, .keys = "" };
-    struct disk_steps steps = { &runner, &change, &nodes->disks, NULL,
+    struct disk_steps steps = { &runner, &change, &nodes->disks, nullptr,
                                 .plan = { TASK_GIVE_UP,
                                           .keeps_blocks = true } };
-    const char *path = NULL;
+    const char *path = nullptr;
     int rc;
 
-    if (server_successor_resume(&nodes->disks) != NULL) {
+    if (server_successor_resume(&nodes->disks) != nullptr) {
         server_nodes_retry(nodes);
     }
     server_changes_follow_removals(nodes);
     rc = interpret(&nodes->disks, request, &steps.plan.node, &path, msg);
-    if (rc == 0 && path == NULL) {
+    if (rc == 0 && path == nullptr) {
         rc = run_task(nodes, &steps.plan, msg);
         return rc == 0 ? detach(nodes, &steps.plan, msg) : rc;
     }
@@ -440,7 +440,7 @@ int server_changes_apply(struct server_nodes *nodes,
         errmsg_set(msg, "%s%s%s", arena_strdup(&nodes->disks.arena, msg->text),
                    rc == 0 ? "" : ".", change.keys);
     }
-    if (steps.new != NULL && steps.new->state == DISK_OPEN) {
+    if (steps.new != nullptr &&steps.new->state == DISK_OPEN) {
         server_disks_release(&nodes->disks, steps.new);
     }
     return rc;
@@ -458,7 +458,7 @@ static int restore_issuer(struct server_nodes *nodes, struct errmsg *msg)
     for (uint32_t node = 1; node <= issuer && rc == 0; node++) {
         struct server_disk *disk = server_disks_find(disks, node);
 
-        if (disk != NULL && disk->state == DISK_ACTIVE &&
+        if (disk != nullptr && disk->state == DISK_ACTIVE &&
             (node < issuer || has_lower)) {
             has_lower = true;
             server_nodes_stop(nodes, disk);
@@ -482,7 +482,8 @@ int server_changes_apply_options(struct server_nodes *nodes, struct errmsg *msg)
         struct host_request request = {
             .change =
                 dir->use == SERVER_ADD
-                    ? HOST_ADD | (options->policy != NULL ? HOST_FOR_SPACE : 0u)
+                    ? HOST_ADD |
+                          (options->policy != nullptr ? HOST_FOR_SPACE : 0u)
                     : HOST_REPLACE | HOST_FORCED,
             .node = dir->replaced
         };
@@ -493,13 +494,14 @@ int server_changes_apply_options(struct server_nodes *nodes, struct errmsg *msg)
         }
         (void)snprintf(request.new_path, sizeof request.new_path, "%s",
                        host_mounts_canonical(dir->path, &nodes->disks.arena));
-        if (server_files_read_node(dir->path, &node, NULL) == 0 && node != 0) {
+        if (server_files_read_node(dir->path, &node, nullptr) == 0 &&
+            node != 0) {
             (void)fprintf(stderr,
                           "note: %s has node %" PRIu32
                           ": from now on, list it without --add or --replace\n",
                           request.new_path, node);
         } else if (dir->replaced != 0 &&
-                   server_disks_find(&nodes->disks, dir->replaced) != NULL) {
+                   server_disks_find(&nodes->disks, dir->replaced) != nullptr) {
             errmsg_set(msg,
                        "%s has no missing disk to replace: leave out the old "
                        "disk, or use --add",

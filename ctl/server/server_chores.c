@@ -28,7 +28,7 @@ static void delete_outdated(struct server_disks *disks,
     /* NOLINTNEXTLINE(concurrency-mt-unsafe): the pattern has no tilde */
     if (glob(server_files_path(disks, server_files_data(disks, disk),
                                "meta-outdated-*"),
-             0, NULL, &found) == 0 &&
+             0, nullptr, &found) == 0 &&
         succeeds(disks, TASK_AWAIT_HEALTH)) {
         for (size_t i = 0; i < found.gl_pathc; i++) {
             struct errmsg why = { "" };

@@ -127,7 +127,7 @@ static int parse_dir(struct tree_call *call,
                    text, text);
         return -EINVAL;
     }
-    if (strpbrk(text, "{*") != NULL) {
+    if (strpbrk(text, "{*") != nullptr) {
         errmsg_set(msg,
                    "the shell has not expanded '%s': list the directories, in "
                    "bash as /srv/disk{1..6}",
@@ -166,7 +166,7 @@ static int parse_address(struct tree_call *call,
                          struct errmsg *msg)
 {
     struct server_options *options = call->request;
-    char *address = NULL;
+    char *address = nullptr;
     int rc = config_parse_address(text, &address, msg);
 
     arena_defer(&call->arena, free, address);
@@ -183,14 +183,14 @@ static int read_listen(struct tree_call *call,
                        struct errmsg *msg)
 {
     const char *text = tree_call_option(call, option);
-    char *address = NULL;
+    char *address = nullptr;
     int rc = 0;
 
-    if (text == NULL || !config_is_off(text)) {
-        rc = config_parse_listen(text != NULL ? text : host, port, &address,
+    if (text == nullptr || !config_is_off(text)) {
+        rc = config_parse_listen(text != nullptr ? text : host, port, &address,
                                  msg);
     }
-    if (address != NULL && rpc_address_port(address) == 0) {
+    if (address != nullptr && rpc_address_port(address) == 0) {
         errmsg_set(msg, "--%s needs a port other than 0", option);
         rc = -EINVAL;
     }
@@ -201,10 +201,10 @@ static int read_listen(struct tree_call *call,
 
 static const char *choose_notify(const char *option)
 {
-    if (option == NULL) {
+    if (option == nullptr) {
         return notify_find_mailer();
     }
-    return is_word(option, "no") ? NULL : option;
+    return is_word(option, "no") ? nullptr : option;
 }
 
 static int check(struct tree_call *call, struct errmsg *msg)
@@ -212,7 +212,7 @@ static int check(struct tree_call *call, struct errmsg *msg)
     struct server_options *options = call->request;
     struct dashboard_options *web = &options->dashboard;
     const char *host =
-        host_container_listen(tree_call_option(call, "tls-key") != NULL);
+        host_container_listen(tree_call_option(call, "tls-key") != nullptr);
     int rc = read_listen(call, "s3", host, S3_PORT, &options->s3, msg);
 
     options->config = tree_call_option(call, "dir");
@@ -232,7 +232,7 @@ static int check(struct tree_call *call, struct errmsg *msg)
     if (rc == 0) {
         rc = nines_parse(call, &options->nines, msg);
     }
-    if (rc == 0 && options->notify != NULL) {
+    if (rc == 0 && options->notify != nullptr) {
         rc = notify_check_shell(msg);
     }
     if (rc == 0) {
@@ -242,7 +242,7 @@ static int check(struct tree_call *call, struct errmsg *msg)
     if (rc == 0) {
         rc = dashboard_check(web, msg);
     }
-    if (rc == 0 && web->listen != NULL) {
+    if (rc == 0 && web->listen != nullptr) {
         rc = dashboard_choose_token(web, msg);
     }
     return rc == 0 ? s3_user_read_pair(&options->pair, msg) : rc;
@@ -258,7 +258,7 @@ static int run(const struct tree_call *call, struct errmsg *msg)
             return 0;
         }
     }
-    if (options->notify != NULL) {
+    if (options->notify != nullptr) {
         notify_warn_if_missing(options->notify);
     }
     return server_run(options, msg);

@@ -23,7 +23,7 @@ struct cluster_file {
 
 static int check_conf(const char *path, struct errmsg *msg)
 {
-    struct cluster_map *conf = NULL;
+    struct cluster_map *conf = nullptr;
     int rc = cluster_map_load(path, &conf, msg);
 
     cluster_map_unref(conf);
@@ -45,7 +45,7 @@ static int check_keys(const char *path, struct errmsg *msg)
 
 static int check_authority(const char *path, struct errmsg *msg)
 {
-    struct authority *authority = NULL;
+    struct authority *authority = nullptr;
     int rc = authority_load(path, &authority, msg);
 
     authority_free(authority);
@@ -54,7 +54,7 @@ static int check_authority(const char *path, struct errmsg *msg)
 
 static int check_identity(const char *path, struct errmsg *msg)
 {
-    struct identity *identity = NULL;
+    struct identity *identity = nullptr;
     int rc = identity_load(path, &identity, msg);
 
     identity_unref(identity);
@@ -86,7 +86,7 @@ bool server_copies_is_intact(const char *path)
 static const char *find_newest(struct server_disks *disks,
                                const struct cluster_file *file)
 {
-    const char *newest = NULL;
+    const char *newest = nullptr;
     time_t time = 0;
 
     for (size_t i = 0; i < disks->n; i++) {
@@ -99,7 +99,7 @@ static const char *find_newest(struct server_disks *disks,
         }
         path = server_files_path(disks, disk->config, file->name);
         if (stat(path, &status) == 0 &&
-            (newest == NULL || status.st_mtime > time) &&
+            (newest == nullptr || status.st_mtime > time) &&
             file->check(path, &(struct errmsg){ "" }) == 0) {
             newest = path;
             time = status.st_mtime;
@@ -120,7 +120,7 @@ static int restore(struct server_disks *disks,
         return 0;
     }
     source = find_newest(disks, file);
-    if (source == NULL) {
+    if (source == nullptr) {
         return access(path, F_OK) == 0 ? 0 : -ENOENT;
     }
     if (rename(path, arena_printf(&disks->arena, "%s.damaged", path)) == 0) {
@@ -146,7 +146,7 @@ int server_copies_restore(struct server_disks *disks,
 
 const char *server_copies_dir(struct server_disks *disks)
 {
-    const char *dir = NULL;
+    const char *dir = nullptr;
 
     for (size_t i = 0; i < disks->n; i++) {
         if (disks->list[i].state != DISK_ACTIVE) {
@@ -188,8 +188,8 @@ static int read_maps(const char *step,
     path = arena_printf(&arena, "/proc/self/fd/%d", output);
     rc = server_programs_run_tool(words, output, msg);
     if (rc == 0) {
-        rc = target != NULL ? node_files_copy(path, target, msg)
-                            : cluster_map_load(path, ret_conf, msg);
+        rc = target != nullptr ? node_files_copy(path, target, msg)
+                               : cluster_map_load(path, ret_conf, msg);
     }
     (void)close(output);
     arena_close(&arena);
@@ -217,13 +217,13 @@ int server_copies_load_current(const struct server_disk *const *list,
                                struct cluster_map **ret_conf,
                                struct errmsg *msg)
 {
-    return read_maps("print-current", list, n, NULL, ret_conf, msg);
+    return read_maps("print-current", list, n, nullptr, ret_conf, msg);
 }
 
 int server_copies_rebuild_conf(struct server_disks *disks, struct errmsg *msg)
 {
-    const char *authority = NULL;
-    char *target = NULL;
+    const char *authority = nullptr;
+    char *target = nullptr;
 
     for (size_t i = 0; i < disks->n; i++) {
         const struct server_disk *disk = &disks->list[i];
@@ -243,10 +243,10 @@ int server_copies_rebuild_conf(struct server_disks *disks, struct errmsg *msg)
             target = path;
         }
     }
-    if (authority == NULL) {
+    if (authority == nullptr) {
         return 0;
     }
-    if (target == NULL) {
+    if (target == nullptr) {
         errmsg_set(msg,
                    "%s is missing: give --dir as at the last start, or restore "
                    "authority.pem, admin.pem and " NODE_FILES_KEYS " there",
@@ -254,5 +254,5 @@ int server_copies_rebuild_conf(struct server_disks *disks, struct errmsg *msg)
         return -ENOKEY;
     }
     (void)fprintf(stderr, "note: rebuilding %s from the disks\n", target);
-    return server_copies_read_saved(disks, target, NULL, msg);
+    return server_copies_read_saved(disks, target, nullptr, msg);
 }

@@ -27,12 +27,12 @@ bool server_create_is_due(struct server_disks *disks)
             return true;
         }
         if (access(server_files_path(disks, config, SERVER_CONF), F_OK) == 0 ||
-            (server_files_read_node(disks->list[i].path, &node, NULL) == 0 &&
+            (server_files_read_node(disks->list[i].path, &node, nullptr) == 0 &&
              node != 0)) {
             return false;
         }
     }
-    return server_state_find_expected(disks) == NULL;
+    return server_state_find_expected(disks) == nullptr;
 }
 
 static int check_dirs(const struct server_disks *disks, struct errmsg *msg)
@@ -48,7 +48,7 @@ static int check_dirs(const struct server_disks *disks, struct errmsg *msg)
     }
     for (size_t i = 0; i < disks->n && rc == 0; i++) {
         rc = fstab_check_mounted(disks->list[i].path, msg);
-        if (rc == 0 && disks->metadata != NULL) {
+        if (rc == 0 && disks->metadata != nullptr) {
             rc = host_disks_check_apart(disks->list[i].path, disks->metadata,
                                         msg);
         }
@@ -82,7 +82,7 @@ static int begin_cluster(struct server_disks *disks,
     const struct server_options *options = disks->options;
     const struct create_host host = {
         .address =
-            options->address != NULL ? options->address : DEFAULT_ADDRESS,
+            options->address != nullptr ? options->address : DEFAULT_ADDRESS,
         .n_disks = (uint32_t)disks->n,
     };
     struct node_space spaces[HOST_DISKS_MAX];
@@ -152,8 +152,8 @@ static int assign_all(struct server_disks *disks,
 int server_create_run(struct server_disks *disks, struct errmsg *msg)
 {
     const char *config = server_files_config(disks, &disks->list[0]);
-    struct cluster_map *conf = NULL;
-    const char *secrets = NULL;
+    struct cluster_map *conf = nullptr;
+    const char *secrets = nullptr;
     int rc = check_dirs(disks, msg);
 
     for (size_t i = 0; i < disks->n && rc == 0; i++) {

@@ -33,9 +33,9 @@ struct server_departure server_departure_plan(struct server_disks *disks,
      */
     return (struct server_departure){
         .node = node,
-        .path = disk != NULL ? disk->path : NULL,
+        .path = disk != nullptr ? disk->path : nullptr,
         .may_have_keys =
-            store == NULL ||
+            store == nullptr ||
             server_files_is_missing(arena_printf(
                 &disks->arena, "%s/node-%" PRIu32 ".pem", store, node)),
     };
@@ -57,8 +57,8 @@ static int erase(const struct child *child)
     char *address;
     /* Another disk may be mounted there by now. */
     int rc =
-        store.dir == NULL || server_files_is_missing(
-                                 server_files_node_conf(&disks->arena, old))
+        store.dir == nullptr || server_files_is_missing(
+                                    server_files_node_conf(&disks->arena, old))
             ? -ENODEV
             : server_address_read(disks, old, &address, &why);
 
@@ -102,15 +102,15 @@ const char *server_departure_run(struct server_nodes *nodes,
                                  const struct server_departure *departure)
 {
     const struct server_disk *disk =
-        departure->path != NULL
+        departure->path != nullptr
             ? server_disks_at(&nodes->disks, departure->path)
-            : NULL;
+            : nullptr;
 
     if (!departure->may_have_keys) {
         return "";
     }
-    if (departure->path != NULL && nodes->disks.config == NULL &&
-        (disk == NULL || disk->state == DISK_ABSENT) &&
+    if (departure->path != nullptr && nodes->disks.config == nullptr &&
+        (disk == nullptr || disk->state == DISK_ABSENT) &&
         try_to_erase(nodes, departure)) {
         return " The keys on the old disk have been erased.";
     }

@@ -33,7 +33,7 @@ struct server_disk *server_disks_find(struct server_disks *disks, uint32_t node)
             return &disks->list[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 struct server_disk *server_disks_at(struct server_disks *disks,
@@ -44,7 +44,7 @@ struct server_disk *server_disks_at(struct server_disks *disks,
             return &disks->list[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 int server_disks_get(struct server_disks *disks,
@@ -82,14 +82,14 @@ int server_disks_get(struct server_disks *disks,
 
 const char *server_disks_list_seeds(struct server_disks *disks, size_t n_max)
 {
-    const char *list = NULL;
+    const char *list = nullptr;
 
     for (size_t i = 0; i < disks->n && n_max > 0; i++) {
         const char *address = disks->list[i].address;
 
         if (disks->list[i].state == DISK_ACTIVE ||
             disks->list[i].state == DISK_SUSPECT) {
-            list = list == NULL
+            list = list == nullptr
                        ? address
                        : arena_printf(&disks->arena, "%s,%s", list, address);
             n_max--;
@@ -109,10 +109,10 @@ int server_disks_check_volumes(const struct server_disks *disks,
             dirs[n++] = disks->list[i].path;
         }
     }
-    if (disks->config != NULL) {
+    if (disks->config != nullptr) {
         dirs[n++] = disks->config;
     }
-    if (disks->metadata != NULL) {
+    if (disks->metadata != nullptr) {
         dirs[n++] = disks->metadata;
     }
     return host_container_check(dirs, n, stderr, msg);
@@ -147,7 +147,7 @@ void server_disks_suspect(struct server_disk *disk, bool is_suspect)
     assert(disk->state == (is_suspect ? DISK_ACTIVE : DISK_SUSPECT));
     unlock(disk);
     disk->state =
-        !is_suspect && lock(disk, NULL) == 0 ? DISK_ACTIVE : DISK_SUSPECT;
+        !is_suspect && lock(disk, nullptr) == 0 ? DISK_ACTIVE : DISK_SUSPECT;
 }
 
 void server_disks_release(struct server_disks *disks, struct server_disk *disk)
@@ -168,7 +168,7 @@ void server_disks_leave_out(struct server_disks *disks,
 {
     bool has_node = disk->node != 0;
 
-    if (disk->refusal == NULL || strcmp(disk->refusal, why->text) != 0) {
+    if (disk->refusal == nullptr || strcmp(disk->refusal, why->text) != 0) {
         (void)fprintf(stderr, "warning: a disk is left out: %s\n", why->text);
         disk->refusal = arena_strdup(&disks->arena, why->text);
     }
@@ -184,14 +184,14 @@ int server_disks_scan(struct server_disks *disks,
     int rc = server_files_read_node(disk->path, &node, msg);
 
     assert(disk->state == DISK_ABSENT);
-    assert(disk->lock < 0 && disk->node == 0 && disk->history == NULL);
+    assert(disk->lock < 0 && disk->node == 0 && disk->history == nullptr);
     if (rc == 0 && node != 0) {
         rc = server_files_check_data(disk->path, node, msg);
     }
     if (rc == 0 && node != 0) {
         const struct server_disk *twin = server_disks_find(disks, node);
 
-        if (twin != NULL) {
+        if (twin != nullptr) {
             errmsg_set(msg,
                        "%s and %s both have node %" PRIu32
                        ": leave out the one that was replaced, or is of "
@@ -244,7 +244,7 @@ int server_disks_assign(struct server_disks *disks,
 {
     int rc = server_disks_furnish(disks, disk, node, address, msg);
 
-    assert(server_disks_find(disks, node) == NULL);
+    assert(server_disks_find(disks, node) == nullptr);
     disk->node = node;
     return rc == 0 ? server_files_make_dir(server_files_data(disks, disk), msg)
                    : rc;
@@ -262,7 +262,7 @@ static int prepare(struct server_disks *disks,
                    struct server_disk *disk,
                    struct errmsg *msg)
 {
-    char *address = NULL;
+    char *address = nullptr;
     /* A replaced disk, or that of another cluster, must get no keys. */
     int rc = server_address_read(disks, disk, &address, msg);
 
@@ -292,12 +292,12 @@ static int prepare(struct server_disks *disks,
 /* The pending disk with the lowest node, or NULL. */
 static struct server_disk *next_pending(struct server_disks *disks)
 {
-    struct server_disk *next = NULL;
+    struct server_disk *next = nullptr;
 
     for (size_t i = 0; i < disks->n; i++) {
         struct server_disk *disk = &disks->list[i];
 
-        if (is_pending(disk) && (next == NULL || disk->node < next->node)) {
+        if (is_pending(disk) && (next == nullptr || disk->node < next->node)) {
             next = disk;
         }
     }
@@ -312,10 +312,10 @@ static int enable(struct server_disks *disks,
     const char *authority =
         server_files_path(disks, disk->config, "authority.pem");
     int rc = node_files_set(disk->config, disk->node, "authority",
-                            disks->issuer == 0 ? authority : NULL, msg);
+                            disks->issuer == 0 ? authority : nullptr, msg);
 
     assert(strcmp(disk->history, disks->history) == 0); /* P1 */
-    assert(disk->lock >= 0 && disk->address != NULL);
+    assert(disk->lock >= 0 && disk->address != nullptr);
     if (rc == 0) {
         disk->state = DISK_ACTIVE;
         disks->issuer = disks->issuer != 0 ? disks->issuer : disk->node;
@@ -335,7 +335,7 @@ int server_disks_activate(struct server_disks *disks, struct errmsg *msg)
         }
     }
     rc = server_history_admit(disks, msg);
-    while ((disk = next_pending(disks)) != NULL) {
+    while ((disk = next_pending(disks)) != nullptr) {
         if (rc != 0) {
             server_disks_release(disks, disk);
         } else if (enable(disks, disk, msg) != 0) {
@@ -358,7 +358,7 @@ static int resolve(struct server_disks *disks,
 {
     int rc;
 
-    if (path == NULL) {
+    if (path == nullptr) {
         return 0;
     }
     *ret_path = host_mounts_canonical(path, &disks->arena);
@@ -378,7 +378,7 @@ static int list_dirs(struct server_disks *disks,
     if (rc == 0) {
         rc = resolve(disks, options->metadata, &disks->metadata, msg);
     }
-    if (rc == 0 && disks->metadata != NULL &&
+    if (rc == 0 && disks->metadata != nullptr &&
         access(disks->metadata, X_OK) != 0) {
         rc = server_files_describe(-errno, disks->metadata, msg);
     }
@@ -409,7 +409,7 @@ static bool may_await_lock(struct server_disks *disks,
     const struct local_server *record = local_server_find(
         (struct local_server_query){ .path = disk->path }, &disks->arena);
 
-    return record != NULL &&
+    return record != nullptr &&
            !local_server_is_running(record->dir, &disks->arena);
 }
 
@@ -495,7 +495,7 @@ static int scan_added(struct server_disks *disks,
             server_disks_leave_out(disks, disk, msg);
         }
     }
-    if (successor != NULL && successor < &disks->list[n_listed]) {
+    if (successor != nullptr && successor < &disks->list[n_listed]) {
         rc = server_disks_scan(disks, successor, msg);
         rc = rc == -EBUSY && may_await_lock(disks, successor) ? -EAGAIN : rc;
     }
@@ -513,24 +513,24 @@ static int open_existing(struct server_disks *disks,
                          const bool *is_named,
                          struct errmsg *msg)
 {
-    const char *locked = NULL;
+    const char *locked = nullptr;
     int rc = scan_from(disks, 0, is_named, &locked, msg);
 
     if (rc == 0) {
         rc = server_copies_rebuild_conf(disks, msg);
     }
     disks->record = find_record(disks);
-    if (rc == 0 && disks->record != NULL) {
+    if (rc == 0 && disks->record != nullptr) {
         rc = scan_added(disks, is_named, &locked, msg);
     }
-    if (rc != 0 || next_pending(disks) != NULL) {
+    if (rc != 0 || next_pending(disks) != nullptr) {
         return rc;
     }
-    if (locked != NULL) {
+    if (locked != nullptr) {
         errmsg_set(msg, "none of the disks can be used: " LOCKED, locked);
         return -EAGAIN;
     }
-    if (disks->record != NULL) {
+    if (disks->record != nullptr) {
         errmsg_set(msg,
                    "this machine has served a cluster from these directories, "
                    "but none of its disks can be used: mount them. To create a "

@@ -66,7 +66,7 @@ void server_files_disown(struct server_disks *disks,
 const char *server_files_config(struct server_disks *disks,
                                 const struct server_disk *disk)
 {
-    return disks->config != NULL
+    return disks->config != nullptr
                ? disks->config
                : server_files_path(disks, disk->path, SERVER_CONFIG);
 }
@@ -174,8 +174,8 @@ int server_files_read_node(const char *path,
                            uint32_t *ret_node,
                            struct errmsg *msg)
 {
-    struct dirent **entries = NULL;
-    int n = scandir(path, &entries, NULL, NULL);
+    struct dirent **entries = nullptr;
+    int n = scandir(path, &entries, nullptr, nullptr);
     int rc = n < 0 ? server_files_describe(-errno, path, msg) : 0;
 
     *ret_node = 0;
@@ -243,7 +243,7 @@ int server_files_write_conf(struct server_disks *disks,
         { "cluster", server_files_path(disks, dir, SERVER_CONF) },
         { "identity", identity },
         { "keys", server_files_path(disks, dir, NODE_FILES_KEYS) },
-        { "listen", rpc_address_is_loopback(address) ? NULL : listen },
+        { "listen", rpc_address_is_loopback(address) ? nullptr : listen },
     };
     int rc = node_files_identity(dir, disk->node, identity, msg);
 
@@ -256,7 +256,7 @@ int server_files_write_conf(struct server_disks *disks,
     for (size_t i = 0; i < sizeof keys / sizeof *keys && rc == 0; i++) {
         rc = node_files_set(dir, disk->node, keys[i][0], keys[i][1], msg);
     }
-    if (rc == 0 && disks->metadata != NULL) {
+    if (rc == 0 && disks->metadata != nullptr) {
         rc = node_files_set(dir, disk->node, "metadata", disks->metadata, msg);
     }
     return rc;

@@ -36,10 +36,10 @@ static int load(struct server_disks *disks,
     bool is_valid = true;
 
     *ret_history = "";
-    if (file == NULL) {
+    if (file == nullptr) {
         return errno == ENOENT ? 0 : server_files_describe(-errno, path, msg);
     }
-    while (is_valid && fgets(line, sizeof line, file) != NULL) {
+    while (is_valid && fgets(line, sizeof line, file) != nullptr) {
         is_valid = strlen(line) == LINE_SIZE && starts_with(line, id);
         *ret_history = arena_printf(&disks->arena, "%s%s", *ret_history, line);
     }
@@ -57,11 +57,12 @@ int server_history_open(struct server_disks *disks, struct errmsg *msg)
     const char *path = server_state_path(disks, SERVER_HISTORY);
 
     disks->history = "";
-    return path != NULL ? load(disks, path,
-                               "Mount both disks or the one that worked last, "
-                               "remove the file, and start again",
-                               &disks->history, msg)
-                        : 0;
+    return path != nullptr
+               ? load(disks, path,
+                      "Mount both disks or the one that worked last, "
+                      "remove the file, and start again",
+                      &disks->history, msg)
+               : 0;
 }
 
 bool server_history_is_behind(struct server_disks *disks,
@@ -70,7 +71,7 @@ bool server_history_is_behind(struct server_disks *disks,
     const char *history;
 
     return load(disks, server_files_path(disks, disk->path, SERVER_HISTORY), "",
-                &history, NULL) == 0 &&
+                &history, nullptr) == 0 &&
            strlen(history) < strlen(disks->history);
 }
 
@@ -81,7 +82,7 @@ static void advance(struct server_disks *disks, const char *history)
     struct errmsg why = { "" };
 
     assert(starts_with(history, disks->history)); /* P2 */
-    if (path != NULL && node_files_put(path, history, &why) != 0) {
+    if (path != nullptr && node_files_put(path, history, &why) != 0) {
         (void)fprintf(stderr, "warning: %s\n", why.text);
     }
     disks->history = history;
@@ -96,7 +97,7 @@ static int run_step(struct server_disks *disks,
 {
     const char *const words[] = { "--server-step", step,
                                   server_files_node_conf(&disks->arena, disk),
-                                  argument, NULL };
+                                  argument, nullptr };
 
     assert(disk->state == DISK_OPEN && disk->node != 0);
     return server_programs_run_tool(words, -1, msg);
@@ -128,7 +129,7 @@ static int decide_with_witness(struct server_disks *disks,
     const char *history = disks->history;
     int rc = extend(disks, &history, msg);
 
-    if (memory == NULL) {
+    if (memory == nullptr) {
         errmsg_set(msg, "the server has no directory for its state");
         return -ENOENT;
     }
@@ -154,9 +155,9 @@ int server_history_begin_takeover(struct server_disks *disks,
 {
     int rc = run_step(
         disks, disk, "check-complete",
-        witness != NULL ? server_files_data(disks, witness) : NULL, msg);
+        witness != nullptr ? server_files_data(disks, witness) : nullptr, msg);
 
-    assert(witness == NULL || witness->state == DISK_OPEN);
+    assert(witness == nullptr || witness->state == DISK_OPEN);
     if (rc != 0) {
         errmsg_set(msg,
                    "%s cannot continue alone: %s. Bring the other disk back, "
@@ -168,7 +169,7 @@ int server_history_begin_takeover(struct server_disks *disks,
     if (rc != 0 && is_automatic) {
         return rc;
     }
-    return witness != NULL
+    return witness != nullptr
                ? decide_with_witness(disks, disk, msg)
                : node_files_put(server_files_path(disks, disk->path, MARKER),
                                 "", msg);
@@ -212,8 +213,8 @@ static int recover(struct server_disks *disks,
     if (stat(marker, &st) != 0) {
         return server_files_describe(-errno, marker, msg);
     }
-    return run_step(disks, disk, "take-over", st.st_size > 0 ? WITNESSED : NULL,
-                    msg);
+    return run_step(disks, disk, "take-over",
+                    st.st_size > 0 ? WITNESSED : nullptr, msg);
 }
 
 static int refuse(struct server_disks *disks,
@@ -226,7 +227,7 @@ static int refuse(struct server_disks *disks,
                "%s is outdated, because the other disk has continued "
                "without it: mount that one. To give up all changes since "
                "then instead, remove %s and restart",
-               disk->path, memory != NULL ? memory : "that disk");
+               disk->path, memory != nullptr ? memory : "that disk");
     return -ESTALE;
 }
 
@@ -257,7 +258,7 @@ static int perform(struct server_disks *disks,
     case TAKEOVER_UNMARK:
         return server_files_remove(marker, msg);
     case TAKEOVER_RETIRE:
-        return run_step(disks, disk, "retire-metadata", NULL, msg);
+        return run_step(disks, disk, "retire-metadata", nullptr, msg);
     default:
         assert(action == TAKEOVER_COPY);
         return put_history(disks, disk, disks->history, msg);
@@ -282,7 +283,7 @@ static struct takeover_view observe(const struct server_disks *disks,
 
         list[i].history = disk->history;
         list[i].presence =
-            disk->history != NULL ? presences[disk->state] : TAKEOVER_ABSENT;
+            disk->history != nullptr ? presences[disk->state] : TAKEOVER_ABSENT;
         list[i].has_marker &= (list[i].done & 1u << TAKEOVER_UNMARK) == 0;
     }
     return (struct takeover_view){ disks->history, list, disks->n };
@@ -311,7 +312,7 @@ static const char *advise_on_damage(struct server_disks *disks,
     const char *newest;
     const char *source = find_source(disks, view, &newest);
 
-    if (newest[0] == '\0' || source == NULL) {
+    if (newest[0] == '\0' || source == nullptr) {
         return "Remove it, restart with only the disk that worked last, and "
                "run 'gabion disk detach' on the other before you mount that";
     }
@@ -357,7 +358,7 @@ static int report_conflict(struct server_disks *disks,
                "without the other. Leave one out, and save its files "
                "with 'gabion extract'",
                server_files_path(disks, disk->path, SERVER_HISTORY),
-               source != NULL ? source : "the running disks");
+               source != nullptr ? source : "the running disks");
     return -EEXIST;
 }
 
@@ -365,7 +366,7 @@ int server_history_admit(struct server_disks *disks, struct errmsg *msg)
 {
     struct takeover_disk list[HOST_DISKS_MAX] = { 0 };
 
-    assert(disks->history != NULL);
+    assert(disks->history != nullptr);
     read_disks(disks, list, msg);
     for (;;) {
         const struct takeover_view view = observe(disks, list);

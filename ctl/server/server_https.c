@@ -13,7 +13,7 @@ static uint64_t stamp(const char *path)
 {
     struct stat status;
 
-    if (path == NULL || stat(path, &status) != 0) {
+    if (path == nullptr || stat(path, &status) != 0) {
         return 0;
     }
     return mix64(mix64(status.st_ino) + (uint64_t)status.st_ctim.tv_sec) +

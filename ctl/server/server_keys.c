@@ -53,7 +53,7 @@ struct survey {
 
 static bool has_store(const struct server_disks *disks)
 {
-    return disks->config == NULL && disks->record_lock >= 0;
+    return disks->config == nullptr && disks->record_lock >= 0;
 }
 
 /* The caller closes the store's arena. */
@@ -63,8 +63,8 @@ static void list_disks(struct survey *survey,
 {
     *survey = (struct survey){
         .disks = disks,
-        .store = { .dir = disks->config != NULL ? disks->config
-                                                : disks->record->dir,
+        .store = { .dir = disks->config != nullptr ? disks->config
+                                                   : disks->record->dir,
                    .configs = survey->configs,
                    .is_idle = state == DISK_OPEN },
     };
@@ -100,7 +100,7 @@ static size_t count_files(struct survey *survey, const char *name)
 static const struct server_disk *find_holder(const struct survey *survey,
                                              const char *path)
 {
-    const struct server_disk *holder = NULL;
+    const struct server_disk *holder = nullptr;
     bool has_other = false;
 
     for (size_t i = 0; i < survey->store.n; i++) {
@@ -110,7 +110,7 @@ static const struct server_disk *find_holder(const struct survey *survey,
             has_other = true;
         }
     }
-    return has_other ? holder : NULL;
+    return has_other ? holder : nullptr;
 }
 
 /* Errors: -EXDEV */
@@ -118,20 +118,20 @@ static int check_apart(struct survey *survey, struct errmsg *msg)
 {
     struct key_store *store = &survey->store;
 
-    if (survey->disks->config == NULL && !survey->disks->is_sealed) {
+    if (survey->disks->config == nullptr && !survey->disks->is_sealed) {
         return 0;
     }
     for (size_t i = 0; i < VAULT_CONFIRMED; i++) {
         const struct server_disk *holder = find_holder(
             survey, key_store_path(store, store->dir, key_store_names[i]));
 
-        if (holder != NULL) {
+        if (holder != nullptr) {
             errmsg_set(msg,
                        "the disk of %s alone yields the server's keys, because "
                        "it also has %s: %s to a disk without data, and name "
                        "the new place with --dir",
                        holder->path, store->dir,
-                       survey->disks->config != NULL
+                       survey->disks->config != nullptr
                            ? "move that directory"
                            : "copy authority.pem, admin.pem and data.key");
             return -EXDEV;
@@ -157,16 +157,17 @@ int server_keys_check_apart(struct server_disks *disks, struct errmsg *msg)
  * that it lacks. `conf` may be NULL. */
 static void list_members(struct survey *survey, const struct cluster_map *conf)
 {
-    size_t n_nodes = conf != NULL ? conf->n_nodes : 0;
+    size_t n_nodes = conf != nullptr ? conf->n_nodes : 0;
     uint64_t host = 0;
 
     survey->members =
         ARENA_NEW(&survey->store.arena, uint32_t, n_nodes + survey->store.n);
     for (size_t i = 0; i < survey->store.n; i++) {
         const struct cluster_node *node =
-            conf != NULL ? cluster_map_node(conf, survey->nodes[i]) : NULL;
+            conf != nullptr ? cluster_map_node(conf, survey->nodes[i])
+                            : nullptr;
 
-        host = node != NULL ? rpc_address_host_key(node->address) : host;
+        host = node != nullptr ? rpc_address_host_key(node->address) : host;
     }
     for (size_t i = 0; i < n_nodes; i++) {
         if (rpc_address_host_key(conf->nodes[i].address) == host) {
@@ -200,7 +201,7 @@ static uint64_t shape_of(const struct cluster_map *conf)
 static void read_cluster(struct survey *survey)
 {
     struct key_store *store = &survey->store;
-    struct cluster_map *conf = NULL;
+    struct cluster_map *conf = nullptr;
     struct errmsg why = { "" };
     bool has_run = false;
 
@@ -212,7 +213,7 @@ static void read_cluster(struct survey *survey)
     survey->has_policy =
         has_run &&
         server_copies_load_current(survey->list, store->n, &conf, &why) == 0;
-    if (conf == NULL &&
+    if (conf == nullptr &&
         cluster_map_load(key_store_path(store, survey->configs[0], SERVER_CONF),
                          &conf, &why) == 0) {
         survey->has_policy = !has_run;
@@ -243,7 +244,7 @@ static bool is_in_memory(int fd)
 static bool may_forget(const struct server_disks *disks,
                        const struct server_disk *disk)
 {
-    return getenv("GABION_CONTAINER") != NULL || /* NOLINT: one thread */
+    return getenv("GABION_CONTAINER") != nullptr || /* NOLINT: one thread */
            fnmatch("@(/tmp|/dev/shm)/gabion-server-+([0-9])/*",
                    disks->record->dir, FNM_EXTMATCH) == 0 ||
            (is_in_memory(disks->record_lock) && !is_in_memory(disk->lock));
@@ -363,7 +364,7 @@ static int seal_disk(struct survey *survey,
 
     /* It may be for another recovery key. If it is unreadable, so be it. */
     if (!vault_is_open(&store->vaults[index]) &&
-        store->vaults[index].text != NULL) {
+        store->vaults[index].text != nullptr) {
         rc = key_store_set_aside(store,
                                  key_store_path(store, config, KEY_STORE_VAULT),
                                  KEY_STORE_VAULT, msg);
@@ -467,7 +468,7 @@ static int check_lasting(struct survey *survey, struct errmsg *msg)
         int fd = open(path, O_RDONLY | O_CLOEXEC);
 
         lasts &= (!is_in_memory(fd) || is_in_memory(survey->list[0]->lock)) &&
-                 find_holder(survey, path) == NULL &&
+                 find_holder(survey, path) == nullptr &&
                  host_container_check(places, 2, stderr, msg) == 0;
         for (size_t j = 0; j < disks->n; j++) {
             lasts &=
@@ -488,7 +489,7 @@ static bool record_has(struct survey *survey, const char *name)
 {
     const char *dir = survey->disks->record->dir;
 
-    return dir != NULL &&
+    return dir != nullptr &&
            key_links_is_file(key_store_path(&survey->store, dir, name));
 }
 
@@ -538,7 +539,7 @@ static int update_dir(struct survey *survey, struct errmsg *msg)
         server_files_remove(key_store_path(store, store->dir, MARKER), msg);
 
     for (size_t i = 0; i < store->n && rc == 0; i++) {
-        if (former.dir != NULL) {
+        if (former.dir != nullptr) {
             rc = key_links_resolve(&former, survey->list[i], msg);
         }
         if (rc == 0) {
@@ -566,7 +567,7 @@ static const char *find_reminder(struct survey *survey, struct errmsg *msg)
         (record_has(survey, RECONFIRM) || count_files(survey, RECONFIRM) > 0)) {
         return reconfirm_reminder;
     }
-    return check_apart(survey, msg) != 0 ? msg->text : NULL;
+    return check_apart(survey, msg) != 0 ? msg->text : nullptr;
 }
 
 /* `text` may be NULL. */
@@ -574,7 +575,7 @@ static void remind(struct key_store *store, const char *text)
 {
     const char *path = key_store_path(store, store->dir, HOST_REMINDER);
 
-    if (text == NULL || node_files_put(path, text, NULL) != 0) {
+    if (text == nullptr || node_files_put(path, text, nullptr) != 0) {
         (void)unlink(path);
     }
 }
@@ -591,7 +592,7 @@ static int update_active(struct server_disks *disks,
     list_disks(&survey, disks, DISK_ACTIVE);
     if (store->n == 0) {
         rc = confirms ? -ENODEV : 0;
-    } else if (disks->config != NULL) {
+    } else if (disks->config != nullptr) {
         rc = update_dir(&survey, &why);
     } else {
         rc = has_store(disks) ? update(&survey, confirms, &why)
@@ -623,7 +624,7 @@ void server_keys_follow_map(struct server_disks *disks,
                             const struct server_disk *disk)
 {
     struct key_store store = { .dir = disks->record->dir };
-    struct cluster_map *conf = NULL;
+    struct cluster_map *conf = nullptr;
     struct errmsg why = { "" };
     size_t n_before = 0;
 
@@ -649,7 +650,7 @@ int server_keys_confirm(struct server_disks *disks, struct errmsg *msg)
     struct errmsg why = { "" };
     int rc;
 
-    if (disks->config != NULL) {
+    if (disks->config != nullptr) {
         errmsg_set(msg, "a server with --dir has no recovery key: back up %s",
                    disks->config);
         return -EINVAL;

@@ -37,7 +37,7 @@ static const char full_refusal[] =
 
 static bool is_added(const struct child *child)
 {
-    return child->main != NULL;
+    return child->main != nullptr;
 }
 
 static void drop(struct server_nodes *nodes, struct child *child)
@@ -131,10 +131,10 @@ static int run_probe(const struct child *child)
     const struct server_disk *disk = probed->disk;
     uint32_t node;
 
-    if (server_files_read_node(disk->path, &node, NULL) != 0 || node == 0 ||
+    if (server_files_read_node(disk->path, &node, nullptr) != 0 || node == 0 ||
         node == probed->removed_node ||
         (disk->node != 0 && disk->node != node) ||
-        server_files_check_data(disk->path, node, NULL) != 0) {
+        server_files_check_data(disk->path, node, nullptr) != 0) {
         return EXIT_FAILURE;
     }
     return disk->state == DISK_ABSENT &&
@@ -203,7 +203,7 @@ static void attach(struct server_nodes *nodes, struct server_disk *disk)
         }
         node->has_failed = false;
         node->refused_ms = 0;
-        disk->refusal = NULL;
+        disk->refusal = nullptr;
         server_nodes_retry(nodes);
     } else {
         server_disks_release(&nodes->disks, disk);
@@ -255,14 +255,14 @@ static void explain(struct server_node *node)
     const struct server_disk *disk = node->disk;
     const char *reason =
         disk->state == DISK_SUSPECT ? node->daemon.last_error.text
-        : disk->is_refused && disk->refusal != NULL ? disk->refusal
-                                                    : "";
+        : disk->is_refused && disk->refusal != nullptr ? disk->refusal
+                                                       : "";
 
     if (!node->is_explained || strcmp(reason, node->reason.text) != 0) {
         node->is_explained = true;
         errmsg_set(&node->reason, "%s", reason);
         server_state_explain(node->disks, disk,
-                             reason[0] != '\0' ? reason : NULL);
+                             reason[0] != '\0' ? reason : nullptr);
     }
 }
 
@@ -331,7 +331,7 @@ static int attempt(struct server_nodes *nodes,
                    void *context)
 {
     struct shared_task *shared =
-        mmap(NULL, sizeof *shared, PROT_READ | PROT_WRITE,
+        mmap(nullptr, sizeof *shared, PROT_READ | PROT_WRITE,
              MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     struct child child = { .main = run_shared, .context = shared };
     unsigned n_changes = nodes->n_changes;

@@ -32,7 +32,7 @@ static void add_word(struct command *command,
                      const char *value)
 {
     assert(command->n < WORDS_MAX - 1);
-    if (value != NULL) {
+    if (value != nullptr) {
         command->words[command->n++] =
             arena_printf(&command->arena, "%s%s", prefix, value);
     }
@@ -110,7 +110,8 @@ static void add_variable(struct command *command,
 {
     const char *value = getenv(name); /* NOLINT: one thread */
 
-    add_word(command, prefix, value != NULL && *value != '\0' ? value : NULL);
+    add_word(command, prefix,
+             value != nullptr && *value != '\0' ? value : nullptr);
 }
 
 static int run_gateway(const struct child *child)
@@ -196,7 +197,7 @@ struct child server_programs_notifier(struct server_disks *disks)
                STDOUT_FILENO);
     (void)dup2(errors, STDERR_FILENO);
     add_word(&command, "", "gabion-storaged");
-    for (; *words != NULL; words++) {
+    for (; *words != nullptr; words++) {
         add_word(&command, "", *words);
     }
     _exit(execute(&command, "storaged"));
@@ -208,11 +209,11 @@ static void read_last_line(int fd, struct errmsg *ret_line)
     FILE *file = fdopen(fd, "r");
     char line[2 * sizeof ret_line->text];
 
-    if (file == NULL) {
+    if (file == nullptr) {
         (void)close(fd);
         return;
     }
-    while (fgets(line, sizeof line, file) != NULL) {
+    while (fgets(line, sizeof line, file) != nullptr) {
         errmsg_set(ret_line, "%.*s", (int)strcspn(line, "\n"), line);
     }
     (void)fclose(file);

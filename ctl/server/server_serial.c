@@ -27,14 +27,14 @@ static const char *memory_path(struct server_disks *disks, uint32_t node)
 
 static uint64_t load(const char *path)
 {
-    FILE *file = path != NULL ? fopen(path, "re") : NULL;
+    FILE *file = path != nullptr ? fopen(path, "re") : nullptr;
     uint64_t serial = 0;
 
-    if (file != NULL) {
+    if (file != nullptr) {
         char line[32];
 
-        if (fgets(line, sizeof line, file) != NULL) {
-            serial = strtoull(line, NULL, 10);
+        if (fgets(line, sizeof line, file) != nullptr) {
+            serial = strtoull(line, nullptr, 10);
         }
         (void)fclose(file);
     }
@@ -57,7 +57,7 @@ static void remember(const char *memory, uint64_t serial)
 {
     struct errmsg why = { "" };
 
-    if (memory != NULL && serial > load(memory) &&
+    if (memory != nullptr && serial > load(memory) &&
         store(memory, serial, "", &why) != 0) {
         (void)fprintf(stderr, "warning: %s\n", why.text);
     }
@@ -78,7 +78,7 @@ int server_serial_assign(struct server_disks *disks,
 
     assert(disk->state == DISK_OPEN && disk->node == 0 && node != 0);
     /* The request for a copy has come through that directory. */
-    assert(memory != NULL || !has_copy);
+    assert(memory != nullptr || !has_copy);
     rc = store(own_path(disks, disk), serial, "", msg);
     if (rc == 0 && has_copy) {
         rc = store(memory, serial, disk->path, msg);
@@ -92,20 +92,20 @@ const char *server_serial_find_successor(struct server_disks *disks,
                                          uint32_t node)
 {
     const char *memory = memory_path(disks, node);
-    FILE *file = memory != NULL ? fopen(memory, "re") : NULL;
+    FILE *file = memory != nullptr ? fopen(memory, "re") : nullptr;
     char path[PATH_MAX];
-    bool has_path = file != NULL;
+    bool has_path = file != nullptr;
 
     for (int line = 1; line <= 2 && has_path; line++) {
-        has_path = fgets(path, sizeof path, file) != NULL;
+        has_path = fgets(path, sizeof path, file) != nullptr;
     }
-    if (file != NULL) {
+    if (file != nullptr) {
         (void)fclose(file);
     }
     return has_path && load(server_files_path(disks, path, SERVER_SERIAL)) ==
                            load(memory)
                ? arena_strdup(&disks->arena, path)
-               : NULL;
+               : nullptr;
 }
 
 void server_serial_remember(struct server_disks *disks,
@@ -120,7 +120,7 @@ int server_serial_check(struct server_disks *disks,
 {
     const char *memory = memory_path(disks, disk->node);
 
-    if (memory == NULL || load(own_path(disks, disk)) >= load(memory)) {
+    if (memory == nullptr || load(own_path(disks, disk)) >= load(memory)) {
         return 0;
     }
     errmsg_set(msg,

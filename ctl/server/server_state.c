@@ -51,7 +51,7 @@ static void save(const struct local_server *record)
 {
     struct errmsg why = { "" };
 
-    if (record->dir != NULL && local_server_save(record, &why) != 0) {
+    if (record->dir != nullptr && local_server_save(record, &why) != 0) {
         warn(&why);
     }
 }
@@ -80,7 +80,7 @@ static bool is_discarded(const struct local_disk *disk, struct arena *arena)
         return mount.is_whole || strcmp(mount.point, "/") == 0;
     }
     return mount.is_whole && strcmp(mount.point, disk->path) == 0 &&
-           server_files_read_node(disk->path, &node, NULL) == 0 && node == 0;
+           server_files_read_node(disk->path, &node, nullptr) == 0 && node == 0;
 }
 
 struct local_server *server_state_find_expected(struct server_disks *disks)
@@ -89,7 +89,7 @@ struct local_server *server_state_find_expected(struct server_disks *disks)
         const char *path = disks->list[i].path;
         struct local_server *record = find_at(disks, path);
 
-        for (size_t j = 0; record != NULL && j < record->n_disks; j++) {
+        for (size_t j = 0; record != nullptr && j < record->n_disks; j++) {
             const struct local_disk *disk = &record->disks[j];
 
             if ((disk->is_added || strcmp(disk->path, path) == 0) &&
@@ -98,7 +98,7 @@ struct local_server *server_state_find_expected(struct server_disks *disks)
             }
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 void server_state_forget_former(struct server_disks *disks)
@@ -106,7 +106,7 @@ void server_state_forget_former(struct server_disks *disks)
     for (size_t i = 0; i < disks->n; i++) {
         struct local_server *record = find_at(disks, disks->list[i].path);
 
-        if (record == NULL ||
+        if (record == nullptr ||
             local_server_is_running(record->dir, &disks->arena)) {
             continue;
         }
@@ -118,7 +118,7 @@ void server_state_forget_former(struct server_disks *disks)
             /* Its disks may only have been put aside, and need these keys. */
             (void)unlink(server_files_path(disks, record->dir, "record"));
         } else {
-            (void)!host_copy_remove(record->dir, NULL);
+            (void)!host_copy_remove(record->dir, nullptr);
         }
     }
 }
@@ -127,16 +127,17 @@ void server_state_forget_former(struct server_disks *disks)
 
 const char *server_state_path(struct server_disks *disks, const char *name)
 {
-    return disks->record != NULL && disks->record->dir != NULL
+    return disks->record != nullptr && disks->record->dir != nullptr
                ? server_files_path(disks, disks->record->dir, name)
-               : NULL;
+               : nullptr;
 }
 
 const char *server_state_notified(struct server_disks *disks)
 {
     const char *home = local_server_home(&disks->arena);
 
-    return home != NULL ? server_files_path(disks, home, "notified") : NULL;
+    return home != nullptr ? server_files_path(disks, home, "notified")
+                           : nullptr;
 }
 
 int server_state_open(struct server_disks *disks, struct errmsg *msg)
@@ -144,7 +145,7 @@ int server_state_open(struct server_disks *disks, struct errmsg *msg)
     int fd;
 
     assert(disks->cluster != 0 && disks->record_lock < 0);
-    if (disks->record == NULL) {
+    if (disks->record == nullptr) {
         disks->record = ARENA_NEW(&disks->arena, struct local_server, 1);
         disks->record->cluster = disks->cluster;
     }
@@ -179,7 +180,7 @@ static int copy_files(struct server_disks *disks,
         const char *from = server_files_path(disks, config, names[i]);
         const char *to = server_state_path(disks, names[i]);
 
-        if (disks->config == NULL) {
+        if (disks->config == nullptr) {
             rc = node_files_copy(from, to, msg);
         } else if (strcmp(host_mounts_canonical(from, &disks->arena),
                           host_mounts_canonical(to, &disks->arena)) != 0) {
@@ -199,7 +200,7 @@ static bool has_survivor(struct server_disks *disks, const char *name)
     const char *path = server_state_path(disks, SURVIVOR);
     char target[16] = "";
 
-    return path != NULL && readlink(path, target, sizeof target - 1) > 0 &&
+    return path != nullptr && readlink(path, target, sizeof target - 1) > 0 &&
            strcmp(target, name) == 0;
 }
 
@@ -210,7 +211,7 @@ static int put_survivor(struct server_disks *disks,
     const char *path = server_state_path(disks, SURVIVOR);
     int rc;
 
-    if (path == NULL) {
+    if (path == nullptr) {
         return server_files_describe(-EACCES, SURVIVOR, msg);
     }
     rc = has_survivor(disks, name) ? 0 : server_files_put_link(name, path, msg);
@@ -238,12 +239,12 @@ void server_state_explain(struct server_disks *disks,
     const struct local_disk *known =
         local_server_disk_at(disks->record, disk->path);
     const char *path =
-        known != NULL ? local_server_reason_path(disks->record, known->node,
-                                                 &disks->arena)
-                      : NULL;
+        known != nullptr ? local_server_reason_path(disks->record, known->node,
+                                                    &disks->arena)
+                         : nullptr;
 
-    if (path != NULL &&
-        (reason == NULL || node_files_put(path, reason, NULL) != 0)) {
+    if (path != nullptr &&
+        (reason == nullptr || node_files_put(path, reason, nullptr) != 0)) {
         (void)unlink(path);
     }
 }
@@ -264,7 +265,7 @@ static void remember_path(struct local_server *record, uint32_t node)
 {
     const struct local_disk *old = local_server_disk(record, node);
 
-    if (old != NULL && record->n_replaced < LOCAL_SERVER_DISKS_MAX) {
+    if (old != nullptr && record->n_replaced < LOCAL_SERVER_DISKS_MAX) {
         record->replaced[record->n_replaced++] = *old;
     }
 }
@@ -379,7 +380,7 @@ void server_state_publish(struct server_disks *disks)
     struct errmsg why = { "" };
     size_t n_active = 0;
 
-    if (config == NULL) {
+    if (config == nullptr) {
         return;
     }
     disks->files = config;
@@ -391,7 +392,7 @@ void server_state_publish(struct server_disks *disks)
             n_active++;
         }
     }
-    if (disks->config == NULL && disks->record_lock >= 0) {
+    if (disks->config == nullptr && disks->record_lock >= 0) {
         watch_files(disks);
     }
     server_keys_update(disks);
@@ -404,7 +405,7 @@ void server_state_publish(struct server_disks *disks)
     if (copy_files(disks, config, &why) != 0 ||
         claim_current(disks, &why) != 0) {
         warn(&why);
-    } else if (disks->config == NULL) {
+    } else if (disks->config == nullptr) {
         disks->files = disks->record->dir;
     }
     save(disks->record);

@@ -44,7 +44,7 @@ static int copy_files(struct server_disks *disks,
                  ? node_files_put(history, disks->history, msg)
                  : server_files_remove(history, msg);
 
-    return rc != 0 || disks->config != NULL
+    return rc != 0 || disks->config != nullptr
                ? rc
                : node_files_copy(server_files_node_conf(&disks->arena, old),
                                  server_files_node_conf(&disks->arena, &as_new),
@@ -83,8 +83,8 @@ struct server_disk *server_successor_resume(struct server_disks *disks)
         struct errmsg why = { "" };
         struct server_disk *new;
 
-        if (path == NULL || server_files_is_missing(server_files_path(
-                                disks, path, HOST_INCOMING))) {
+        if (path == nullptr || server_files_is_missing(server_files_path(
+                                   disks, path, HOST_INCOMING))) {
             continue;
         }
         if (server_disks_get(disks, path, &new, &why) == 0 &&
@@ -95,5 +95,5 @@ struct server_disk *server_successor_resume(struct server_disks *disks)
         (void)fprintf(stderr, "warning: %s cannot take over its node: %s\n",
                       path, why.text);
     }
-    return NULL;
+    return nullptr;
 }

@@ -54,7 +54,7 @@ static int add_s3_user(struct task *task,
     int rc = node_files_put(marker, "", msg);
 
     /* A secret key must not end up in a log. */
-    if (user.pair.id == NULL && isatty(STDOUT_FILENO)) {
+    if (user.pair.id == nullptr && isatty(STDOUT_FILENO)) {
         task->call.file = stdout;
     }
     if (rc == 0) {
@@ -70,7 +70,7 @@ static int set_up_s3(struct task *task, struct errmsg *msg)
     struct server_disks *disks = task->disks;
     const char *dir = server_copies_dir(disks);
     const char *marker = server_files_path(
-        disks, dir != NULL ? dir : disks->files, "adding-s3-user");
+        disks, dir != nullptr ? dir : disks->files, "adding-s3-user");
     int rc = s3_user_check_pair(&task->call, disks->options->pair, msg);
 
     if (rc == -EBADMSG) { /* mounts need no S3 user */
@@ -104,8 +104,8 @@ static int set_up_access(struct task *task, struct errmsg *msg)
     if (geteuid() != 0 && task->call.map->n_clients == 0 && n_inodes <= 1) {
         rc = take_root(&task->call, msg);
     }
-    return rc == 0 && task->disks->options->s3 != NULL ? set_up_s3(task, msg)
-                                                       : rc;
+    return rc == 0 && task->disks->options->s3 != nullptr ? set_up_s3(task, msg)
+                                                          : rc;
 }
 
 int task_find_removed(struct task *task, struct errmsg *msg)
@@ -118,7 +118,7 @@ int task_find_removed(struct task *task, struct errmsg *msg)
     for (size_t i = 0; i < record->n_disks; i++) {
         uint32_t node = record->disks[i].node;
 
-        if (node <= map->last_node && cluster_map_node(map, node) == NULL) {
+        if (node <= map->last_node && cluster_map_node(map, node) == nullptr) {
             task->shared->removed[task->shared->n_removed++] = node;
         }
     }
@@ -136,7 +136,7 @@ static void report_disks(struct task *task)
                           map->nodes[i].id);
         }
     }
-    (void)task_find_removed(task, NULL);
+    (void)task_find_removed(task, nullptr);
 }
 
 /* A goal that the disks cannot meet must not keep existing data offline. */
@@ -147,7 +147,7 @@ static void report_durability(struct task *task)
     struct errmsg why = { "" };
 
     if (nines > task->call.map->min_nines) {
-        if (nines_choose(&task->status, NULL, nines, &choice, &why) == 0 &&
+        if (nines_choose(&task->status, nullptr, nines, &choice, &why) == 0 &&
             nines_apply(&task->call, &choice, nines, &why) == 0) {
             nines_print_applied(task->call.map, &choice, stdout);
             (void)task_refresh(task, &why);
@@ -156,9 +156,9 @@ static void report_durability(struct task *task)
                           why.text);
         }
     }
-    if (task->status.map != NULL) {
+    if (task->status.map != nullptr) {
         (void)putchar('\n');
-        status_durability_print_all(&task->status, NULL, stdout);
+        status_durability_print_all(&task->status, nullptr, stdout);
     }
     (void)fflush(stdout);
 }

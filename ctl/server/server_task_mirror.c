@@ -22,9 +22,9 @@ int server_tasks_wish_mirror(struct server_disks *disks,
 {
     const char *dir = server_copies_dir(disks);
     const char *path =
-        dir != NULL ? server_files_path(disks, dir, MIRROR_WISH) : NULL;
+        dir != nullptr ? server_files_path(disks, dir, MIRROR_WISH) : nullptr;
 
-    if (path == NULL) {
+    if (path == nullptr) {
         return server_files_describe(-ENODEV, MIRROR_WISH, msg);
     }
     return is_wished ? node_files_put(path, "", msg)
@@ -38,18 +38,18 @@ static const char *find_mirror_wish(struct server_disks *disks)
         const char *path =
             disk->state == DISK_ACTIVE
                 ? server_files_path(disks, disk->config, MIRROR_WISH)
-                : NULL;
+                : nullptr;
 
-        if (path != NULL && access(path, F_OK) == 0) {
+        if (path != nullptr && access(path, F_OK) == 0) {
             return path;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 bool server_tasks_has_mirror_wish(struct server_disks *disks)
 {
-    return find_mirror_wish(disks) != NULL;
+    return find_mirror_wish(disks) != nullptr;
 }
 
 bool task_can_mirror(const struct task *task, bool is_patient)
@@ -70,7 +70,7 @@ int task_make_mirror(struct task *task, struct errmsg *msg)
     struct stat status;
     int rc;
 
-    if (wish == NULL || (stat(wish, &status) == 0 && status.st_size > 0)) {
+    if (wish == nullptr || (stat(wish, &status) == 0 && status.st_size > 0)) {
         return 0;
     }
     rc = cluster_policy_default_to_mirror(task->call.rpc, task->call.map, msg);
@@ -93,10 +93,10 @@ int task_complete_mirror(struct task *task, struct errmsg *msg)
     unsigned n_repeated = 0;
     int rc = task_make_mirror(task, msg);
 
-    while (rc == 0 && wish != NULL) {
+    while (rc == 0 && wish != nullptr) {
         (void)nanosleep(
             &(struct timespec){ .tv_sec = TASK_HEALTH_PAUSE_S << n_repeated },
-            NULL);
+            nullptr);
         if (!task_refresh(task, msg) || repair->n_unchecked_shards +
                                                 repair->n_searching_shards +
                                                 repair->n_rewrite >

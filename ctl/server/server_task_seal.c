@@ -30,10 +30,10 @@ static int replace_master(struct task *task,
     int rc;
 
     memcpy(&master, root->annotation.data, sizeof master);
-    rc = dir != NULL ? sealed_master_make(
-                           server_files_path(task->disks, dir, NODE_FILES_KEYS),
-                           &master, &sealed, msg)
-                     : server_files_describe(-EIO, NODE_FILES_KEYS, msg);
+    rc = dir != nullptr ? sealed_master_make(server_files_path(task->disks, dir,
+                                                               NODE_FILES_KEYS),
+                                             &master, &sealed, msg)
+                        : server_files_describe(-EIO, NODE_FILES_KEYS, msg);
     if (rc != 0) {
         return rc;
     }
@@ -41,7 +41,7 @@ static int replace_master(struct task *task,
     if (rc == 0) {
         rc = bulk_annotate(
             &queue, root,
-            (ProtobufCBinaryData){ sizeof sealed, (uint8_t *)&sealed }, NULL,
+            (ProtobufCBinaryData){ sizeof sealed, (uint8_t *)&sealed }, nullptr,
             0);
     }
     rc = light_client_end(&light, &queue, rc, "encrypt the secret of S3");
@@ -69,7 +69,7 @@ static int seal(struct task *task, struct errmsg *msg)
         !root->is_annotation_cut) {
         rc = replace_master(task, root, msg);
     }
-    gabion__inspect_reply__free_unpacked(reply, NULL);
+    gabion__inspect_reply__free_unpacked(reply, nullptr);
     return rc;
 }
 
@@ -79,7 +79,7 @@ int task_seal_master(struct task *task, struct errmsg *msg)
 
     while (rc == -EOPNOTSUPP || rc == -EHOSTUNREACH || rc == -ETIMEDOUT) {
         (void)nanosleep(&(struct timespec){ .tv_sec = TASK_HEALTH_PAUSE_S },
-                        NULL);
+                        nullptr);
         rc = task_refresh(task, msg) ? seal(task, msg) : -EHOSTUNREACH;
     }
     return rc;

@@ -20,10 +20,10 @@ int task_open(struct task *task, struct errmsg *msg)
         server_files_path(disks, disks->files, SERVER_CONF), &task->conf, msg);
 
     task->call.identity =
-        disks->identity != NULL
+        disks->identity != nullptr
             ? disks->identity
             : server_files_path(disks, disks->files, "admin.pem");
-    if (rc == 0 && disks->seeds != NULL) {
+    if (rc == 0 && disks->seeds != nullptr) {
         return argument_add_seeds(&task->call, "--address", disks->seeds, msg);
     }
     /* Local nodes reply at once, or refuse the connection at once. */
@@ -31,7 +31,7 @@ int task_open(struct task *task, struct errmsg *msg)
         for (size_t i = 0; rc == 0 && i < task->conf->n_nodes; i++) {
             const struct cluster_node *node = &task->conf->nodes[i];
 
-            if ((server_disks_find(disks, node->id) != NULL) == is_local) {
+            if ((server_disks_find(disks, node->id) != nullptr) == is_local) {
                 rc = argument_add_seeds(&task->call, SERVER_CONF, node->address,
                                         msg);
             }
@@ -56,7 +56,7 @@ static bool is_on_host(const struct task *task, const struct cluster_node *node)
 {
     char host[RPC_TARGET_SIZE_MAX];
 
-    if (node == NULL) {
+    if (node == nullptr) {
         return false;
     }
     rpc_address_host(node->address, host);
@@ -67,7 +67,7 @@ static bool is_on_host(const struct task *task, const struct cluster_node *node)
 /* The map has the former address of a node that was down during a move. */
 bool task_is_here(const struct task *task, const struct cluster_node *node)
 {
-    return server_disks_find(task->disks, node->id) != NULL ||
+    return server_disks_find(task->disks, node->id) != nullptr ||
            is_on_host(task, node) ||
            is_on_host(task, cluster_map_node(task->conf, node->id));
 }
@@ -75,7 +75,7 @@ bool task_is_here(const struct task *task, const struct cluster_node *node)
 bool task_lacks_disk(const struct task *task, const struct cluster_node *node)
 {
     return task_is_here(task, node) &&
-           server_disks_find(task->disks, node->id) == NULL;
+           server_disks_find(task->disks, node->id) == nullptr;
 }
 
 /* ----------------------------------------------------------------- waiting */
@@ -90,10 +90,10 @@ static bool are_registered(const struct task *task)
         const struct cluster_node *node = cluster_map_node(map, disk->node);
 
         if (disk->state == DISK_ACTIVE &&
-            (node == NULL || node->incarnation == 0 ||
+            (node == nullptr || node->incarnation == 0 ||
              !task->status.nodes[node - map->nodes].up ||
              task->status.nodes[node - map->nodes].is_new ||
-             (disk->address != NULL &&
+             (disk->address != nullptr &&
               strcmp(node->address, disk->address) != 0))) {
             return false;
         }
@@ -111,7 +111,7 @@ static bool is_complete(const struct task *task)
 
     for (size_t i = 0; i < map->n_nodes; i++) {
         if (task->disks->has_units ||
-            server_disks_find(task->disks, map->nodes[i].id) == NULL) {
+            server_disks_find(task->disks, map->nodes[i].id) == nullptr) {
             return true;
         }
     }
@@ -137,7 +137,7 @@ bool task_has_quorum(const struct task *task, bool is_patient)
 {
     (void)is_patient;
     for (size_t i = 0; i < task->status.n_shards; i++) {
-        if (task->status.shards[i].leader == NULL) {
+        if (task->status.shards[i].leader == nullptr) {
             return false;
         }
     }
@@ -165,13 +165,13 @@ int task_fetch_map(struct task *task, struct errmsg *msg)
                                          .cluster = task->conf->id,
                                          .deadline_ms =
                                              clock_mono_ms() + STATUS_MS };
-    int rc = call->rpc == NULL
+    int rc = call->rpc == nullptr
                  ? cluster_client_new(call->identity, &call->rpc, msg)
                  : 0;
 
     status_clear(&task->status);
     cluster_map_unref(call->map);
-    call->map = NULL;
+    call->map = nullptr;
     return rc == 0 ? cluster_client_get_map(call->rpc, &query, &call->map, msg)
                    : rc;
 }
@@ -196,7 +196,7 @@ static void print_causes(const struct cluster_status *status)
     struct findings findings = { .status = status, .arena = &arena };
 
     status_conditions_find(&findings, false);
-    for (const struct finding *finding = findings.first; finding != NULL;
+    for (const struct finding *finding = findings.first; finding != nullptr;
          finding = finding->next) {
         ptrdiff_t id = finding->condition - condition_table;
 
@@ -225,7 +225,7 @@ int task_await(struct task *task, task_condition_fn *is_met, struct errmsg *msg)
             continue;
         }
         (void)fprintf(stderr, "waiting for the cluster: %s\n", why.text);
-        if (is_patient && task->status.map != NULL) {
+        if (is_patient && task->status.map != nullptr) {
             print_causes(&task->status);
         }
         backoff =

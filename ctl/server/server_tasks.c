@@ -79,7 +79,7 @@ static uint32_t find_joining(const struct task *task)
         }
         n += !is_bystander(map, node);
         if (!is_bystander(map, node) && node->id != task->shared->node &&
-            disk != NULL && disk->state == DISK_ACTIVE) {
+            disk != nullptr && disk->state == DISK_ACTIVE) {
             newest = MAX(newest, node->id);
             n_active++;
         }
@@ -99,7 +99,7 @@ static uint32_t find_leaving(const struct task *task)
             server_disks_find(task->disks, map->nodes[i].id);
 
         if (is_bystander(map, &map->nodes[i]) &&
-            map->nodes[i].incarnation != 0 && disk != NULL &&
+            map->nodes[i].incarnation != 0 && disk != nullptr &&
             disk->state == DISK_ACTIVE) {
             return disk->node;
         }
@@ -167,7 +167,7 @@ static bool has_one_voter(const struct task *task)
     for (size_t i = 0; i < task->status.n_shards; i++) {
         const struct replica_status *leader = task->status.shards[i].leader;
 
-        if (leader == NULL || leader->n_voters != 1) {
+        if (leader == nullptr || leader->n_voters != 1) {
             return false;
         }
     }
@@ -189,7 +189,7 @@ static int give_up_disk(struct task *task, struct errmsg *msg)
         return rc;
     }
     node = cluster_map_node(status->map, shared->node);
-    if (node == NULL || !task_is_here(task, node)) {
+    if (node == nullptr || !task_is_here(task, node)) {
         errmsg_set(msg,
                    "this server has no node %" PRIu32
                    ": see 'gabion status', or use 'gabion disk add'",
@@ -199,7 +199,7 @@ static int give_up_disk(struct task *task, struct errmsg *msg)
     disk = server_disks_find(task->disks, node->id);
     shared->port = rpc_address_port(node->address);
     state = &status->nodes[node - status->map->nodes];
-    is_up = state->up || (disk != NULL && disk->state == DISK_ACTIVE);
+    is_up = state->up || (disk != nullptr && disk->state == DISK_ACTIVE);
     shared->is_working = is_up && !status_disks_blocks_pair(status, state);
     shared->witness = is_up           ? 0
                       : is_pair(task) ? find_leaving(task)
@@ -307,7 +307,7 @@ static int find_lost_partner(struct task *task, struct errmsg *msg)
             server_disks_find(task->disks, node->id);
 
         if (!is_bystander(map, node) && node->incarnation != 0 &&
-            (disk == NULL || disk->state != DISK_ACTIVE) &&
+            (disk == nullptr || disk->state != DISK_ACTIVE) &&
             !(node->is_dead && has_one_voter(task))) {
             shared->node = node->id;
             return give_up_disk(task, msg);
@@ -343,8 +343,8 @@ static int check_loss(struct task *task, struct errmsg *msg)
     if (change_check_lacks_data(&task->status)) {
         check_blocks(task);
     }
-    return task->status.map != NULL
-               ? change_check_run(&task->status, &change, false, NULL, msg)
+    return task->status.map != nullptr
+               ? change_check_run(&task->status, &change, false, nullptr, msg)
                : task_await(task, task_has_quorum, msg);
 }
 
@@ -356,7 +356,7 @@ static int declare_dead(struct task *task, struct errmsg *msg)
     uint32_t node = task->shared->node;
     int rc;
 
-    if (server_disks_find(task->disks, node) != NULL) {
+    if (server_disks_find(task->disks, node) != nullptr) {
         return 0;
     }
     do {
@@ -400,7 +400,7 @@ static int add_node(struct task *task, struct errmsg *msg)
         }
     }
     for (size_t i = 0; i < task->conf->n_nodes; i++) {
-        if (server_disks_find(disks, task->conf->nodes[i].id) != NULL) {
+        if (server_disks_find(disks, task->conf->nodes[i].id) != nullptr) {
             port = MAX(port, rpc_address_port(task->conf->nodes[i].address));
         }
     }
@@ -426,7 +426,7 @@ static int await_health(struct task *task, struct errmsg *msg)
 {
     while (!task_refresh(task, msg) || task->status.redundancy != HEALTH_GOOD) {
         (void)nanosleep(&(struct timespec){ .tv_sec = TASK_HEALTH_PAUSE_S },
-                        NULL);
+                        nullptr);
     }
     return 0;
 }
@@ -435,7 +435,7 @@ static int complete_copy(struct server_disks *disks, struct server_task *shared)
 {
     const struct server_disk *old = server_disks_find(disks, shared->node);
 
-    if (old == NULL) {
+    if (old == nullptr) {
         return server_files_describe(-ENODEV, "the old disk", &shared->msg);
     }
     return host_copy_finish(
@@ -451,7 +451,7 @@ static int run_on_cluster(struct server_disks *disks,
         task_condition_fn *condition;
         int (*step)(struct task *task, struct errmsg *msg);
     } kinds[] = {
-        [TASK_AWAIT] = { task_is_serving, NULL },
+        [TASK_AWAIT] = { task_is_serving, nullptr },
         [TASK_FINISH] = { task_is_serving, task_finish },
         [TASK_FIND_REMOVED] = { task_has_map, task_find_removed },
         [TASK_ADD] = { task_is_serving, add_node },
@@ -473,7 +473,7 @@ static int run_on_cluster(struct server_disks *disks,
     if (rc == 0) {
         rc = task_await(&task, kinds[shared->kind].condition, msg);
     }
-    if (rc == 0 && kinds[shared->kind].step != NULL) {
+    if (rc == 0 && kinds[shared->kind].step != nullptr) {
         rc = kinds[shared->kind].step(&task, msg);
     }
     task_close(&task);

@@ -26,7 +26,7 @@ static bool share_disk(const struct server_disk *a, const struct server_disk *b)
  * earlier one is among them. Returns whether it has. */
 static bool warn_of_group(const struct server_disks *disks, size_t first)
 {
-    const char *last = NULL;
+    const char *last = nullptr;
 
     for (size_t i = 0; i < disks->n; i++) {
         if (i == first || !share_disk(&disks->list[first], &disks->list[i])) {
@@ -35,17 +35,17 @@ static bool warn_of_group(const struct server_disks *disks, size_t first)
         if (i < first) {
             return false;
         }
-        if (last == NULL) {
+        if (last == nullptr) {
             (void)printf("warning:  %s", disks->list[first].path);
         } else {
             (void)printf(", %s", last);
         }
         last = disks->list[i].path;
     }
-    if (last != NULL) {
+    if (last != nullptr) {
         (void)printf(" and %s share one disk, so they fail together\n", last);
     }
-    return last != NULL;
+    return last != nullptr;
 }
 
 /* Returns whether any of the directories share a disk. */
@@ -120,7 +120,7 @@ void server_welcome_print_created(struct server_disks *disks,
 
     (void)printf("Created a NEW, EMPTY cluster. Back up its keys in %s.\n",
                  disks->is_sealed ? disks->record->dir : disks->list[0].config);
-    if (former != NULL && former->n_disks > 0) {
+    if (former != nullptr && former->n_disks > 0) {
         (void)printf("This machine has served another one from %s.\n",
                      former->disks[0].path);
     }
@@ -133,12 +133,12 @@ void server_welcome_print_created(struct server_disks *disks,
     if (!warn_of_sharing(disks)) {
         print_tolerance(conf);
     }
-    if (disks->metadata != NULL) {
+    if (disks->metadata != nullptr) {
         (void)printf("warning:  the loss of %s alone loses all files: put it "
                      "on mirrored disks\n",
                      disks->metadata);
     }
-    if (disks->options->policy == NULL && disks->options->nines == 0) {
+    if (disks->options->policy == nullptr && disks->options->nines == 0) {
         suggest_policy(conf);
     }
 }
@@ -146,7 +146,8 @@ void server_welcome_print_created(struct server_disks *disks,
 void server_welcome_print_ready(struct server_disks *disks)
 {
     const struct server_options *options = disks->options;
-    const char *scheme = options->dashboard.tls_key != NULL ? "https" : "http";
+    const char *scheme =
+        options->dashboard.tls_key != nullptr ? "https" : "http";
     const char *seeds = server_disks_list_seeds(disks, SEEDS_MAX);
     const char *dir = disks->record->dir;
     struct errmsg why = { "" };
@@ -160,20 +161,20 @@ void server_welcome_print_ready(struct server_disks *disks)
     (void)printf(
         "\nGabion is ready.\n\n"
         "mount:     gabion-fusefs %s:/ MOUNTPOINT -o identity=%s/admin.pem\n",
-        seeds != NULL ? seeds : disks->seeds, disks->files);
-    if (dir != NULL && strcmp(local_cluster_dir(&disks->arena), dir) == 0) {
+        seeds != nullptr ? seeds : disks->seeds, disks->files);
+    if (dir != nullptr && strcmp(local_cluster_dir(&disks->arena), dir) == 0) {
         (void)puts("commands:  gabion status");
     } else {
         (void)printf("commands:  export GABION_CONFIG_DIR=%s; gabion status\n",
                      disks->files);
     }
-    if (options->s3 != NULL) {
+    if (options->s3 != nullptr) {
         (void)printf("S3:        %s://%s\n"
                      "S3 keys:   gabion s3 user show " SERVER_S3_USER "\n",
                      scheme, options->s3);
     }
-    if (options->dashboard.listen != NULL) {
-        bool has_login = options->dashboard.login != NULL;
+    if (options->dashboard.listen != nullptr) {
+        bool has_login = options->dashboard.login != nullptr;
 
         (void)printf("dashboard: %s://%s/%s%s\n", scheme,
                      options->dashboard.listen, has_login ? "" : "?token=",

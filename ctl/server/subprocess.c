@@ -22,7 +22,7 @@ int subprocess_watch_signals(void)
     (void)sigaddset(&set, SIGHUP);
     (void)signal(SIGCHLD, SIG_DFL);
     (void)signal(SIGPIPE, SIG_IGN);
-    (void)pthread_sigmask(SIG_BLOCK, &set, NULL);
+    (void)pthread_sigmask(SIG_BLOCK, &set, nullptr);
     fd = signalfd(-1, &set, SFD_CLOEXEC | SFD_NONBLOCK);
     return fd >= 0 ? fd : -errno;
 }
@@ -45,7 +45,7 @@ int subprocess_next_signal(int signals)
 
     (void)setsid();
     (void)sigemptyset(&none);
-    (void)pthread_sigmask(SIG_SETMASK, &none, NULL);
+    (void)pthread_sigmask(SIG_SETMASK, &none, nullptr);
     if (output >= 0) {
         (void)dup2(output, STDOUT_FILENO);
         (void)dup2(output, STDERR_FILENO);
@@ -65,7 +65,7 @@ pid_t subprocess_start(const struct child *child, int *ret_output)
     pid_t pid;
 
     (void)fflush(stdout);
-    pid = child->name == NULL || pipe2(ends, O_CLOEXEC) == 0 ? fork() : -1;
+    pid = child->name == nullptr || pipe2(ends, O_CLOEXEC) == 0 ? fork() : -1;
     if (pid == 0) {
         enter(child, parent, ends[1]);
     }

@@ -53,7 +53,7 @@ static void split(struct cipher_key key,
     }
     gfshare_fill_rand = fill_random;
     context = gfshare_ctx_init_enc(numbers, N_SHARES, THRESHOLD, sizeof key);
-    if (context == NULL) {
+    if (context == nullptr) {
         abort(); /* out of memory, as in an arena */
     }
     gfshare_ctx_enc_setsecret(context, key.bytes);
@@ -73,7 +73,7 @@ static struct cipher_key combine(struct vault_share a, struct vault_share b)
     assert(a.number != 0 && b.number != 0 && a.number != b.number);
     gfshare_fill_rand = fill_random;
     context = gfshare_ctx_init_dec(numbers, THRESHOLD, sizeof key);
-    if (context == NULL) {
+    if (context == nullptr) {
         abort();
     }
     gfshare_ctx_dec_giveshare(context, 0, a.value.bytes);
@@ -157,7 +157,7 @@ static const char *to_hex(const void *data, size_t size, struct arena *arena)
 struct vault vault_parse(const char *text, struct arena *arena)
 {
     struct vault vault = { .text = text };
-    char *rest = arena_strdup(arena, text != NULL ? text : "");
+    char *rest = arena_strdup(arena, text != nullptr ? text : "");
     size_t n_lines = 1;
     uint32_t *members;
     char *line;
@@ -167,14 +167,15 @@ struct vault vault_parse(const char *text, struct arena *arena)
     }
     vault.members = members = ARENA_NEW(arena, uint32_t, n_lines);
     vault.bridges = ARENA_NEW(arena, struct vault_bridge, n_lines);
-    while ((line = strsep(&rest, "\n")) != NULL) {
+    while ((line = strsep(&rest, "\n")) != nullptr) {
         const char *word = strsep(&line, " ");
         const char *digits = strsep(&line, " ");
         uint32_t number =
-            digits != NULL ? (uint32_t)strtoul(digits, NULL, 10) : 0;
+            digits != nullptr ? (uint32_t)strtoul(digits, nullptr, 10) : 0;
         struct cipher_key value;
-        bool has_value = line != NULL && encoding_from_hex(line, sizeof value,
-                                                           value.bytes) == 0;
+        bool has_value =
+            line != nullptr &&
+            encoding_from_hex(line, sizeof value, value.bytes) == 0;
 
         if (strcmp(word, "member") == 0) {
             members[vault.n_members++] = number;
@@ -190,21 +191,22 @@ struct vault vault_parse(const char *text, struct arena *arena)
 
 bool vault_is_open(const struct vault *vault)
 {
-    return vault->items[0] != NULL;
+    return vault->items[0] != nullptr;
 }
 
 bool vault_open(struct vault *vault,
                 const struct cipher_key *key,
                 struct arena *arena)
 {
-    const char *last = vault->text != NULL ? strstr(vault->text, SEALED) : NULL;
-    const char *hex = last != NULL ? last + strlen(SEALED) : "";
+    const char *last =
+        vault->text != nullptr ? strstr(vault->text, SEALED) : nullptr;
+    const char *hex = last != nullptr ? last + strlen(SEALED) : "";
     size_t size = strcspn(hex, "\n") / 2;
     uint8_t *box = arena_alloc(arena, size + VAULT_N_ITEMS);
     struct aead_seal seal;
     const char *item;
 
-    if (last == NULL || size < sizeof seal ||
+    if (last == nullptr || size < sizeof seal ||
         encoding_from_hex(arena_copy(arena, hex, 2 * size), size, box) != 0) {
         return false;
     }

@@ -65,9 +65,9 @@ static int check_mountpoint(struct setup *setup, struct errmsg *msg)
         return -EEXIST;
     }
     where = setup->entry.where = host_mounts_canonical(given, &setup->arena);
-    if (where[0] != '/' || strstr(where, "//") != NULL ||
-        strstr(arena_printf(&setup->arena, "%s/", where), "/../") != NULL ||
-        strstr(arena_printf(&setup->arena, "%s/", where), "/./") != NULL) {
+    if (where[0] != '/' || strstr(where, "//") != nullptr ||
+        strstr(arena_printf(&setup->arena, "%s/", where), "/../") != nullptr ||
+        strstr(arena_printf(&setup->arena, "%s/", where), "/./") != nullptr) {
         errmsg_set(msg, "cannot resolve the mount point '%s'", given);
         return -EINVAL;
     }
@@ -96,10 +96,10 @@ static int load_identity(struct setup *setup, struct errmsg *msg)
         return -EINVAL;
     }
     setup->hosts =
-        request->hosts != NULL
+        request->hosts != nullptr
             ? request->hosts
             : setup_identity_read_hosts(request->identity, &setup->arena);
-    if (setup->hosts == NULL) {
+    if (setup->hosts == nullptr) {
         errmsg_set(msg, "%s does not name its cluster: give --cluster HOST",
                    request->identity);
         return -EINVAL;
@@ -112,8 +112,8 @@ static int load_identity(struct setup *setup, struct errmsg *msg)
 
 static int fetch_map(struct setup *setup, struct errmsg *msg)
 {
-    struct rpc_client *rpc = NULL;
-    char *subdir = NULL;
+    struct rpc_client *rpc = nullptr;
+    char *subdir = nullptr;
     int rc =
         mount_source_parse(arena_printf(&setup->arena, "%s:/", setup->hosts),
                            &setup->seeds, &setup->n_seeds, &subdir, msg);
@@ -144,11 +144,11 @@ static const char *choose_subdir(const struct setup *setup)
     const struct role *role = identity_role(setup->identity);
     const struct cluster_client_entry *client =
         role->kind == ROLE_CLIENT ? cluster_map_client(setup->map, role->id)
-                                  : NULL;
+                                  : nullptr;
     const char *path = setup->request->path;
 
-    if (path == NULL) {
-        path = client != NULL && client->confines.number != 0
+    if (path == nullptr) {
+        path = client != nullptr && client->confines.number != 0
                    ? client->confines.path
                    : "";
     }
@@ -168,13 +168,13 @@ static int plan_entry(struct setup *setup, struct errmsg *msg)
     entry->what =
         arena_printf(&setup->arena, "%s:/%s", setup->hosts, config.subdir);
     entry->options =
-        options != NULL ? arena_printf(&setup->arena, ",%s", options) : "";
+        options != nullptr ? arena_printf(&setup->arena, ",%s", options) : "";
     rc = setup_units_check_text("source", entry->what, msg);
     if (rc != 0 || setup_planned_is_exempt(entry->options)) {
         return rc;
     }
     planned = setup_planned_find(&config, setup->map, &setup->arena);
-    if (planned != NULL) {
+    if (planned != nullptr) {
         errmsg_set(msg,
                    "%s is set up to show some of the same files: mount it "
                    "first, so that the trial mount can tell whether the two "
@@ -222,7 +222,7 @@ static int make_mountpoint(struct setup *setup, struct errmsg *msg)
 {
     char *path = arena_printf(&setup->arena, "%s/", setup->entry.where);
 
-    for (char *end = strchr(path + 1, '/'); end != NULL;
+    for (char *end = strchr(path + 1, '/'); end != nullptr;
          end = strchr(end + 1, '/')) {
         *end = '\0';
         if (mkdir(path, 0755) != 0 && errno != EEXIST) {
@@ -233,7 +233,7 @@ static int make_mountpoint(struct setup *setup, struct errmsg *msg)
         }
         *end = '/';
     }
-    if (host_disks_check_empty(setup->entry.where, NULL) == -ENOTEMPTY) {
+    if (host_disks_check_empty(setup->entry.where, nullptr) == -ENOTEMPTY) {
         (void)fprintf(stderr,
                       "Warning: the mount hides the local files in %s.\n",
                       setup->entry.where);
@@ -248,8 +248,8 @@ int setup_run(const struct setup_request *request,
     struct setup setup = { .request = request, .entry.form = request->form };
     int rc = check_machine(request, msg);
 
-    assert(request->identity != NULL && request->mountpoint != NULL);
-    if (rc == 0 && request->options != NULL) {
+    assert(request->identity != nullptr && request->mountpoint != nullptr);
+    if (rc == 0 && request->options != nullptr) {
         rc = setup_units_check_text("--options", request->options, msg);
     }
     rc = rc != 0 ? rc : check_mountpoint(&setup, msg);

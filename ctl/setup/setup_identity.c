@@ -73,9 +73,9 @@ int setup_identity_add_hosts(const char *path,
                              struct errmsg *msg)
 {
     FILE *file = fopen(path, "ae");
-    int rc = file != NULL ? 0 : -errno;
+    int rc = file != nullptr ? 0 : -errno;
 
-    if (file != NULL) {
+    if (file != nullptr) {
         print_hosts(map, file);
         rc = fflush(file) == 0 && fsync(fileno(file)) == 0 ? 0 : -errno;
         (void)fclose(file);
@@ -89,11 +89,11 @@ int setup_identity_add_hosts(const char *path,
 const char *setup_identity_read_hosts(const char *path, struct arena *arena)
 {
     FILE *file = fopen(path, "re");
-    const char *hosts = NULL;
+    const char *hosts = nullptr;
     char line[(size_t)HOSTS_MAX * RPC_TARGET_SIZE_MAX + sizeof HOSTS_KEY];
 
-    while (file != NULL && hosts == NULL &&
-           fgets(line, sizeof line, file) != NULL) {
+    while (file != nullptr && hosts == nullptr &&
+           fgets(line, sizeof line, file) != nullptr) {
         if (strncmp(line, HOSTS_KEY, strlen(HOSTS_KEY)) == 0) {
             const char *list = line + strlen(HOSTS_KEY);
 
@@ -101,7 +101,7 @@ const char *setup_identity_read_hosts(const char *path, struct arena *arena)
         }
     }
     explicit_bzero(line, sizeof line);
-    if (file != NULL) {
+    if (file != nullptr) {
         (void)fclose(file);
     }
     return hosts;
@@ -112,7 +112,7 @@ const char *setup_identity_read_hosts(const char *path, struct arena *arena)
 void setup_identity_protect(const char *path)
 {
     char text[FILE_SIZE_MAX] = "";
-    struct identity *identity = NULL;
+    struct identity *identity = nullptr;
     struct stat status;
     int fd = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
 
@@ -139,7 +139,7 @@ static struct identity *load_same(const struct identity *identity,
                                   const char *path)
 {
     const struct role *role = identity_role(identity);
-    struct identity *other = NULL;
+    struct identity *other = nullptr;
 
     if (identity_load(path, &other, &(struct errmsg){ "" }) == 0 &&
         identity_role(other)->kind == role->kind &&
@@ -151,14 +151,14 @@ static struct identity *load_same(const struct identity *identity,
         return other;
     }
     identity_unref(other);
-    return NULL;
+    return nullptr;
 }
 
 /* Whether the file has an identity of the same client of the same cluster. */
 static bool is_in(const struct identity *identity, const char *path)
 {
     struct identity *other = load_same(identity, path);
-    bool is_same = other != NULL;
+    bool is_same = other != nullptr;
 
     identity_unref(other);
     return is_same;
@@ -231,7 +231,7 @@ static bool is_set_in_conf(void)
     struct arena arena = { 0 };
     const char *identity;
     bool is_set =
-        mount_entries_read_conf(&arena, &identity) != 0 || identity != NULL;
+        mount_entries_read_conf(&arena, &identity) != 0 || identity != nullptr;
 
     arena_close(&arena);
     return is_set;
@@ -246,8 +246,8 @@ int setup_identity_install(const struct identity *identity,
     struct identity *installed = load_same(identity, path);
     int rc = mkdir(NODE_FILES_DIR, 0755) == 0 || errno == EEXIST ? 0 : -errno;
 
-    if (rc == 0 && (installed == NULL || identity_issued_s(installed) <
-                                             identity_issued_s(identity))) {
+    if (rc == 0 && (installed == nullptr || identity_issued_s(installed) <
+                                                identity_issued_s(identity))) {
         rc = copy_secret(from, path);
     }
     identity_unref(installed);

@@ -13,8 +13,8 @@ bool setup_planned_is_exempt(const char *options)
 {
     char *list = strdup(options);
     const struct mntent entry = { .mnt_opts = list };
-    bool is = list != NULL && (hasmntopt(&entry, "snapshot") != NULL ||
-                               hasmntopt(&entry, "nosharecache") != NULL);
+    bool is = list != nullptr && (hasmntopt(&entry, "snapshot") != nullptr ||
+                                  hasmntopt(&entry, "nosharecache") != nullptr);
 
     free(list);
     return is;
@@ -29,8 +29,8 @@ static bool is_mounted(const char *where, struct arena *arena)
         return false;
     }
     (void)access(arena_printf(arena, "%s/.", where), F_OK); /* an automount */
-    path = realpath(where, NULL);
-    is = path != NULL && mountpoint_has_gabion(path);
+    path = realpath(where, nullptr);
+    is = path != nullptr && mountpoint_has_gabion(path);
     free(path);
     return is;
 }
@@ -40,12 +40,12 @@ const char *setup_planned_find(const struct client_config *config,
                                struct arena *arena)
 {
     for (const struct mount_entry *entry = mount_entries_read(arena);
-         entry != NULL; entry = entry->next) {
+         entry != nullptr; entry = entry->next) {
         if (!setup_planned_is_exempt(entry->options) &&
             mount_overlap_has_source(config, map, entry->what) &&
             !is_mounted(entry->where, arena)) {
             return entry->where;
         }
     }
-    return NULL;
+    return nullptr;
 }

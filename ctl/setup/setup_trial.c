@@ -28,7 +28,7 @@ static void read_error(int fd, struct errmsg *msg)
     text[n > 0 ? n : 0] = '\0';
     line = strstr(text, name);
     errmsg_set(msg, "the trial mount has failed: %s",
-               line != NULL ? line + strlen(name) : text);
+               line != nullptr ? line + strlen(name) : text);
 }
 
 /* Its warnings would name the temporary directory, so they are dropped. */
@@ -52,9 +52,9 @@ static int try_once(const char *source,
                     const char *options,
                     struct errmsg *msg)
 {
-    const char *const mount[] = { "mount", "-t",   "gabion", "-o", options,
-                                  "--",    source, dir,      NULL };
-    const char *const umount[] = { "umount", dir, NULL };
+    const char *const mount[] = { "mount", "-t",   "gabion", "-o",   options,
+                                  "--",    source, dir,      nullptr };
+    const char *const umount[] = { "umount", dir, nullptr };
     struct stat root;
     int rc = run_quietly(mount, msg);
     int umount_rc;
@@ -66,7 +66,7 @@ static int try_once(const char *source,
         rc = -errno;
         errmsg_set(msg, "the trial mount does not work: %s", err_text(rc));
     }
-    umount_rc = run_quietly(umount, rc == 0 ? msg : NULL);
+    umount_rc = run_quietly(umount, rc == 0 ? msg : nullptr);
     return rc == 0 && umount_rc != 0 ? -EBUSY : rc;
 }
 
@@ -82,7 +82,7 @@ static int try_both(const char *source,
     const char *mountpoint = arena_printf(&arena, "%s/mnt", dir);
     const char *list = arena_printf(
         &arena, "identity=%s/identity.pem,%s%sretry=0", dir,
-        options != NULL ? options : "", options != NULL ? "," : "");
+        options != nullptr ? options : "", options != nullptr ? "," : "");
     const char *stable = arena_printf(&arena, "stable_device,%s", list);
     int rc = mkdir(mountpoint, 0700) == 0 ? 0 : -errno;
 
@@ -94,7 +94,7 @@ static int try_both(const char *source,
     *ret_has_stable_device = rc == 0;
     /* This machine may have no loop device, or an overlapping mount may lack
      * the option. A last try shows that the cause has not just passed. */
-    if (rc == -EIO && try_once(source, mountpoint, list, NULL) == 0) {
+    if (rc == -EIO && try_once(source, mountpoint, list, nullptr) == 0) {
         rc = try_once(source, mountpoint, stable, msg);
         *ret_has_stable_device = rc == 0;
         rc = rc == -EIO ? 0 : rc;
@@ -120,7 +120,7 @@ int setup_trial_run(const char *source,
                    HELPER " is missing: install the package gabion-client");
         return -ENOENT;
     }
-    if (realpath(identity, target) == NULL || mkdtemp(dir) == NULL) {
+    if (realpath(identity, target) == nullptr || mkdtemp(dir) == nullptr) {
         rc = -errno;
         errmsg_set(msg, "cannot prepare the trial mount: %s", err_text(rc));
         return rc;

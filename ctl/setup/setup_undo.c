@@ -56,7 +56,7 @@ static int find_entry(struct undo *undo, const char *given)
     }
     undo->entries = mount_entries_read(arena);
     for (int pass = 0; pass < 2; pass++) {
-        for (undo->entry = undo->entries; undo->entry != NULL;
+        for (undo->entry = undo->entries; undo->entry != nullptr;
              undo->entry = undo->entry->next) {
             if (strcmp(undo->entry->where, where) == 0) {
                 return 0;
@@ -77,11 +77,11 @@ static int find_entry(struct undo *undo, const char *given)
 static bool has_text(const char *path, const char *text, bool is_first)
 {
     FILE *file = fopen(path, "re");
-    char *line = NULL;
+    char *line = nullptr;
     size_t capacity = 0;
     bool has = false;
 
-    if (file == NULL) {
+    if (file == nullptr) {
         return false;
     }
     for (size_t i = 0;
@@ -89,7 +89,7 @@ static bool has_text(const char *path, const char *text, bool is_first)
          i++) {
         has = line[strspn(line, " \t")] == '#' && !is_first
                   ? false
-                  : strstr(line, text) != NULL;
+                  : strstr(line, text) != nullptr;
     }
     free(line);
     (void)fclose(file);
@@ -130,14 +130,14 @@ static int check_units(struct undo *undo)
 static void find_identity(struct undo *undo)
 {
     const char *path = mount_entry_identity(undo->entry, &undo->arena);
-    struct identity *identity = NULL;
+    struct identity *identity = nullptr;
     const struct role *role;
 
-    if (path == NULL || !path_is_within(path, NODE_FILES_DIR)) {
+    if (path == nullptr || !path_is_within(path, NODE_FILES_DIR)) {
         return;
     }
     if (identity_load(path, &identity, &(struct errmsg){ "" }) != 0) {
-        undo->identity = access(path, F_OK) != 0 ? path : NULL;
+        undo->identity = access(path, F_OK) != 0 ? path : nullptr;
         return;
     }
     role = identity_role(identity);
@@ -160,14 +160,14 @@ static bool is_identity_configured(struct undo *undo)
     glob_t confs = { 0 };
     bool is = false;
 
-    for (const struct mount_entry *entry = undo->entries; entry != NULL;
+    for (const struct mount_entry *entry = undo->entries; entry != nullptr;
          entry = entry->next) {
         is |= entry != undo->entry &&
               mount_entries_is_same_file(
                   mount_entry_identity(entry, &undo->arena), undo->identity);
     }
     /* NOLINTNEXTLINE(concurrency-mt-unsafe): it expands no tilde */
-    (void)glob(NODE_FILES_DIR "/*.conf", 0, NULL, &confs);
+    (void)glob(NODE_FILES_DIR "/*.conf", 0, nullptr, &confs);
     for (size_t i = 0; i < confs.gl_pathc; i++) {
         is |= has_text(confs.gl_pathv[i], name, false) ||
               (is_default &&
@@ -181,7 +181,7 @@ static bool is_linked(struct undo *undo)
 {
     const char *target = mount_entries_default_identity(&undo->arena);
 
-    return target != NULL && strcmp(target, DEFAULT_PATH) != 0 &&
+    return target != nullptr && strcmp(target, DEFAULT_PATH) != 0 &&
            strcmp(target, undo->identity) == 0;
 }
 
@@ -213,7 +213,7 @@ static int explain_line(struct undo *undo)
 {
     const char *files = "";
 
-    if (undo->identity != NULL && !is_identity_configured(undo)) {
+    if (undo->identity != nullptr && !is_identity_configured(undo)) {
         files = arena_printf(&undo->arena,
                              "; unless gabion status then shows unsaved "
                              "changes, also remove %s%s",
@@ -230,16 +230,16 @@ static int explain_line(struct undo *undo)
 /* `unit` is a name or a file, and may be NULL. */
 static int systemctl(struct undo *undo, const char *verb, const char *unit)
 {
-    const char *slash = unit != NULL ? strrchr(unit, '/') : NULL;
+    const char *slash = unit != nullptr ? strrchr(unit, '/') : nullptr;
     const char *const argv[] = {
-        "systemctl", "--quiet", verb, "--", slash != NULL ? slash + 1 : unit,
-        NULL
+        "systemctl", "--quiet", verb, "--", slash != nullptr ? slash + 1 : unit,
+        nullptr
     };
     int rc = program_run(argv, -1, undo->msg);
 
     if (rc == -EIO) {
         errmsg_set(undo->msg, "'systemctl %s%s%s' has failed", verb,
-                   unit != NULL ? " " : "", unit != NULL ? argv[4] : "");
+                   unit != nullptr ? " " : "", unit != nullptr ? argv[4] : "");
     }
     return rc;
 }
@@ -249,7 +249,7 @@ static int systemctl(struct undo *undo, const char *verb, const char *unit)
 static int unmount(struct undo *undo)
 {
     const char *where = undo->entry->where;
-    const char *const argv[] = { "umount", "--", where, NULL };
+    const char *const argv[] = { "umount", "--", where, nullptr };
     int rc =
         mountpoint_has_gabion(where) ? program_run(argv, -1, undo->msg) : 0;
 
@@ -260,7 +260,7 @@ static int unmount(struct undo *undo)
                    where);
         return -EBUSY;
     }
-    if (rc == 0 && undo->automount != NULL) {
+    if (rc == 0 && undo->automount != nullptr) {
         rc = systemctl(undo, "stop", undo->automount);
     }
     return rc != 0 ? rc : systemctl(undo, "stop", undo->entry->file);
@@ -276,9 +276,9 @@ static void note_journal(void *context,
 
     (void)rc;
     undo->is_journal_waiting |=
-        dir != NULL && journal_dir_has_segments(path) &&
+        dir != nullptr && journal_dir_has_segments(path) &&
         (strcmp(dir->about->mountpoint, undo->entry->where) == 0 ||
-         (undo->identity != NULL && undo->role[0] != '\0' &&
+         (undo->identity != nullptr && undo->role[0] != '\0' &&
           strcmp(dir->about->role, undo->role) == 0));
 }
 
@@ -286,7 +286,7 @@ static int check_journals(struct undo *undo)
 {
     const char *folder = fs_journal_folder(&undo->arena);
 
-    if (folder != NULL) {
+    if (folder != nullptr) {
         journal_dir_visit(folder, note_journal, undo);
     }
     if (undo->is_journal_waiting) {
@@ -319,25 +319,26 @@ static int remove_units(struct undo *undo, FILE *file)
     const char *unit = undo->entry->file;
     int rc = unmount(undo);
 
-    if (undo->identity != NULL && rc == 0 &&
+    if (undo->identity != nullptr && rc == 0 &&
         (is_identity_configured(undo) ||
          local_mount_uses_identity(undo->identity))) {
         (void)fprintf(file, "kept %s, which is still in use\n", undo->identity);
-        undo->identity = NULL;
+        undo->identity = nullptr;
     }
     rc = rc != 0 ? rc : check_journals(undo);
     rc = rc != 0 ? rc : stop_barrier(undo);
-    rc = rc != 0 ? rc
-                 : systemctl(undo, "disable",
-                             undo->automount != NULL ? undo->automount : unit);
-    if (rc == 0 && undo->identity != NULL) {
+    rc = rc != 0
+             ? rc
+             : systemctl(undo, "disable",
+                         undo->automount != nullptr ? undo->automount : unit);
+    if (rc == 0 && undo->identity != nullptr) {
         rc = remove_identity(undo, file);
     }
-    if (rc == 0 && undo->automount != NULL) {
+    if (rc == 0 && undo->automount != nullptr) {
         rc = remove_file(undo, undo->automount, file);
     }
     rc = rc != 0 ? rc : remove_file(undo, unit, file);
-    return rc != 0 ? rc : systemctl(undo, "daemon-reload", NULL);
+    return rc != 0 ? rc : systemctl(undo, "daemon-reload", nullptr);
 }
 
 int setup_undo(const char *mountpoint, FILE *file, struct errmsg *msg)

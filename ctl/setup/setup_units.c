@@ -46,7 +46,7 @@ int setup_units_check_text(const char *what,
 {
     size_t length = strlen(text);
     bool is_plain = length > 0 && utf8_is_valid(text) &&
-                    strpbrk(text, "\\$\x7f") == NULL && text[0] != ' ' &&
+                    strpbrk(text, "\\$\x7f") == nullptr && text[0] != ' ' &&
                     text[length - 1] != ' ';
 
     for (size_t i = 0; i < length && is_plain; i++) {
@@ -70,14 +70,15 @@ static bool is_listed(const char *table, const char *where)
     size_t length = strlen(where);
     bool is_found = false;
 
-    /* NOLINTNEXTLINE(concurrency-mt-unsafe): one thread uses it */
-    while (fstab != NULL && !is_found && (entry = getmntent(fstab)) != NULL) {
+    while (fstab != nullptr && !is_found &&
+           /* NOLINTNEXTLINE(concurrency-mt-unsafe): one thread uses it */
+           (entry = getmntent(fstab)) != nullptr) {
         is_found =
             strncmp(entry->mnt_dir, where, length) == 0 &&
             entry->mnt_dir[length + strspn(entry->mnt_dir + length, "/")] ==
                 '\0';
     }
-    if (fstab != NULL) {
+    if (fstab != nullptr) {
         (void)endmntent(fstab);
     }
     return is_found;
@@ -182,10 +183,12 @@ static int systemctl(const char *verb,
                      const struct unit *unit,
                      struct errmsg *msg)
 {
-    const char *const argv[] = {
-        "systemctl", "--quiet", verb, "--", unit != NULL ? unit->name : NULL,
-        NULL
-    };
+    const char *const argv[] = { "systemctl",
+                                 "--quiet",
+                                 verb,
+                                 "--",
+                                 unit != nullptr ? unit->name : nullptr,
+                                 nullptr };
     int rc = program_run(argv, -1, msg);
 
     if (rc == -EIO) {
@@ -201,7 +204,7 @@ static int activate(const struct unit *unit, struct errmsg *msg)
 
     rc = rc != 0 ? rc : systemctl("start", unit, msg);
     if (rc != 0) {
-        (void)systemctl("disable", unit, NULL);
+        (void)systemctl("disable", unit, nullptr);
     }
     return rc;
 }
@@ -233,7 +236,7 @@ static int install_units(const struct setup_entry *entry,
     if (rc != 0) {
         (void)unlink(mount.path);
         (void)unlink(automount.path);
-        (void)systemctl("daemon-reload", NULL, NULL);
+        (void)systemctl("daemon-reload", nullptr, nullptr);
         return rc;
     }
     (void)fprintf(

@@ -16,12 +16,12 @@ static const struct line {
     const char *remedy; /* how or when it is freed; NULL: it is not */
     const char *advice; /* for a full cluster; NULL: none */
 } lines[ACCOUNTS_ON_DISK] = {
-    [ACCOUNT_DATA] = { "data", "live data", NULL, NULL },
-    [ACCOUNT_PARITY] = { "parity", "its parity", NULL, NULL },
+    [ACCOUNT_DATA] = { "data", "live data", nullptr, nullptr },
+    [ACCOUNT_PARITY] = { "parity", "its parity", nullptr, nullptr },
     [ACCOUNT_NARROW] = { "narrow", "extra of narrow codes",
                          "automatically, once all nodes are up",
                          "let the narrow data be converted" },
-    [ACCOUNT_METADATA] = { "metadata", "metadata", NULL, NULL },
+    [ACCOUNT_METADATA] = { "metadata", "metadata", nullptr, nullptr },
     [ACCOUNT_SNAPSHOTS] = { "snapshots", "only in snapshots",
                             "by gabion snapshot delete", "delete snapshots" },
     [ACCOUNT_TRASH] = { "trash", "only in the trash",
@@ -54,13 +54,13 @@ static void list_lines(const struct space_accounts *accounts,
 {
     for (size_t i = 0; i < ACCOUNTS_ON_DISK; i++) {
         report(accounts->sizes[i], lines[i].name,
-               accounts->sizes[i] > 0 ? lines[i].remedy : NULL, context);
+               accounts->sizes[i] > 0 ? lines[i].remedy : nullptr, context);
     }
-    report(accounts->total, "in all", NULL, context);
+    report(accounts->total, "in all", nullptr, context);
     report(accounts->preallocated, "preallocated, in addition",
            accounts->preallocated > 0
                ? "by truncating or deleting those files, also from the trash"
-               : NULL,
+               : nullptr,
            context);
 }
 
@@ -70,7 +70,7 @@ static void print_line(uint64_t size,
                        void *file)
 {
     (void)fprintf(file, "%10s  ", size_text(size).text);
-    if (remedy != NULL) {
+    if (remedy != nullptr) {
         (void)fprintf(file, "%-26s  freed %s\n", name, remedy);
     } else {
         (void)fprintf(file, "%s\n", name);
@@ -169,7 +169,7 @@ struct errmsg accounts_advise(const struct cluster_status *status)
     uint64_t least;
 
     /* Only then do all views of the status have the accounts. */
-    if (accounts == NULL || !status_space_get(status).data.lacks_space) {
+    if (accounts == nullptr || !status_space_get(status).data.lacks_space) {
         return text;
     }
     foreign = find_foreign_size(status);
@@ -179,7 +179,7 @@ struct errmsg accounts_advise(const struct cluster_status *status)
     }
     least = least_helpful(status);
     for (size_t i = 0; i < ACCOUNTS_ON_DISK; i++) {
-        if (lines[i].advice != NULL && accounts->sizes[i] >= least) {
+        if (lines[i].advice != nullptr && accounts->sizes[i] >= least) {
             add_advice(&list, lines[i].advice, accounts->sizes[i]);
         }
     }

@@ -27,17 +27,17 @@ static void add_node(struct activity *sum,
 {
     const struct cluster_node *place = cluster_map_node(before->map, node->id);
     const struct node_status *was =
-        place != NULL ? &before->nodes[place - before->map->nodes] : NULL;
+        place != nullptr ? &before->nodes[place - before->map->nodes] : nullptr;
 
     for (size_t i = 0; i < now->n_shards && i < before->n_shards; i++) {
         const struct replica_status *leader = now->shards[i].leader;
 
-        if (leader != NULL && leader->node == node->id) {
+        if (leader != nullptr && leader->node == node->id) {
             sum->n_shards++;
             sum->n_commits += count_commits(&before->shards[i], leader);
         }
     }
-    if (was == NULL || !was->up || !node->up ||
+    if (was == nullptr || !was->up || !node->up ||
         was->instance != node->instance) {
         return;
     }

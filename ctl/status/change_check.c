@@ -51,7 +51,7 @@ bool change_check_has_snapshots(const struct cluster_status *status)
 {
     const struct replica_status *leader = status->shards[0].leader;
 
-    return leader != NULL && leader->reply != NULL &&
+    return leader != nullptr && leader->reply != nullptr &&
            leader->reply->n_snapshots > 0;
 }
 
@@ -282,7 +282,7 @@ int change_check_run(const struct cluster_status *status,
     if (rc != 0 && (!is_forced || rc == -EBUSY)) {
         return rc;
     }
-    if (file != NULL) {
+    if (file != nullptr) {
         (void)fprintf(file,
                       "During the change %s may fail without data loss, and "
                       "after it %s. %s\n",

@@ -19,12 +19,12 @@
 static int place(const struct cluster_map *conf, struct cluster_map **ret_map)
 {
     Gabion__ClusterMap *message = cluster_map_encode(conf);
-    int rc = message != NULL ? failure_domain_place_new(message) : -ENOMEM;
+    int rc = message != nullptr ? failure_domain_place_new(message) : -ENOMEM;
 
     if (rc == 0) {
-        rc = cluster_map_decode(message, ret_map, NULL);
+        rc = cluster_map_decode(message, ret_map, nullptr);
     }
-    gabion__cluster_map__free_unpacked(message, NULL);
+    gabion__cluster_map__free_unpacked(message, nullptr);
     return rc;
 }
 
@@ -35,7 +35,7 @@ static int assume_healthy(struct cluster_status *status)
 
     status->nodes = calloc(map->n_nodes, sizeof *status->nodes);
     status->shards = calloc(map->n_shards, sizeof *status->shards);
-    if (status->nodes == NULL || status->shards == NULL) {
+    if (status->nodes == nullptr || status->shards == nullptr) {
         return -ENOMEM;
     }
     status->n_shards = map->n_shards;
@@ -174,7 +174,7 @@ static void print_durability(struct cluster_status *status,
         status->shards[i].replicas[1].node = map->nodes[1].id;
     }
     (void)fputc('\n', file);
-    status_durability_print_all(status, NULL, file);
+    status_durability_print_all(status, nullptr, file);
 }
 
 /* Whether the nodes 1 to `n` have the majority of the replicas of some shard.
@@ -227,7 +227,7 @@ int forecast_print(const struct cluster_map *conf,
         forecast_print_capacity(status.map, disks, n_disks, file);
         print_tolerance(&status, file);
     }
-    if (rc == 0 && metadata != NULL && n_disks > 1 &&
+    if (rc == 0 && metadata != nullptr && n_disks > 1 &&
         have_majority(status.map, n_disks)) {
         (void)fprintf(
             file,
@@ -236,7 +236,7 @@ int forecast_print(const struct cluster_map *conf,
             metadata);
     }
     if (rc == 0) {
-        print_durability(&status, disks, n_disks, metadata != NULL, file);
+        print_durability(&status, disks, n_disks, metadata != nullptr, file);
     }
     status_clear(&status);
     return rc;

@@ -47,13 +47,13 @@ static void request_pass(struct waiter *waiter,
     struct pass_request *pending = &waiter->requests[shard->id];
     Gabion__RepairReply *reply;
 
-    if (shard->leader == NULL || shard->leader->term == pending->term) {
+    if (shard->leader == nullptr || shard->leader->term == pending->term) {
         return;
     }
-    if (call_repair(TO_SHARD(waiter->rpc, waiter->map, shard->id, NULL),
+    if (call_repair(TO_SHARD(waiter->rpc, waiter->map, shard->id, nullptr),
                     &REPAIR_REQUEST(), &reply) == 0) {
         *pending = (struct pass_request){ shard->leader->term, reply->pass };
-        gabion__repair_reply__free_unpacked(reply, NULL);
+        gabion__repair_reply__free_unpacked(reply, nullptr);
     }
 }
 
@@ -77,7 +77,7 @@ static const struct node_status *find_down(const struct cluster_status *status)
             return &status->nodes[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* The first node with a new disk whose share of the data the map does not
@@ -98,7 +98,7 @@ static const struct node_status *find_joining(
             return &status->nodes[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Whether all blocks are in place. */
@@ -111,7 +111,7 @@ static bool is_finished(const struct waiter *waiter,
     for (size_t i = 0; i < status->n_shards; i++) {
         const struct shard_status *shard = &status->shards[i];
 
-        if (shard->leader == NULL || shard->leader->layout != layout ||
+        if (shard->leader == nullptr || shard->leader->layout != layout ||
             shard->leader->n_repair > shard->leader->n_lost ||
             shard->leader->reply->salvages ||
             shard->leader->reply->searches_outdated ||
@@ -119,9 +119,9 @@ static bool is_finished(const struct waiter *waiter,
             return false;
         }
     }
-    return find_joining(waiter, status) == NULL && find_down(status) == NULL &&
-           status->repair.n_absent == 0 && status->repair.n_unverified == 0 &&
-           status->repair.n_damaged == 0;
+    return find_joining(waiter, status) == nullptr &&
+           find_down(status) == nullptr && status->repair.n_absent == 0 &&
+           status->repair.n_unverified == 0 && status->repair.n_damaged == 0;
 }
 
 /* Whether a replica is being built or moved. One on a dead node cannot be while
@@ -155,15 +155,15 @@ static void show(struct waiter *waiter, const struct cluster_status *status)
                          ? MAX(waiter->n_peak, repair->n_objects)
                          : repair->n_objects;
     if (repair->n_objects > repair->n_lost &&
-        (repair->bytes_per_s > 0 || down == NULL)) {
+        (repair->bytes_per_s > 0 || down == nullptr)) {
         status_describe_repair(repair, &words);
-    } else if (down != NULL) {
+    } else if (down != nullptr) {
         errmsg_set(
             &words,
             "waiting for node %" PRIu32
             " to return or to be declared dead (gabion node dead %" PRIu32 ")",
             down->id, down->id);
-    } else if (joining != NULL && !joining->up) {
+    } else if (joining != nullptr && !joining->up) {
         errmsg_set(&words,
                    "waiting for node %" PRIu32
                    " to start or to be removed (gabion node remove %" PRIu32
@@ -173,7 +173,7 @@ static void show(struct waiter *waiter, const struct cluster_status *status)
         errmsg_set(&words, "waiting for %d more node%s (gabion node add)",
                    repair->n_nodes_needed,
                    repair->n_nodes_needed > 1 ? "s" : "");
-    } else if (joining != NULL) {
+    } else if (joining != nullptr) {
         errmsg_set(&words,
                    "waiting for node %" PRIu32 " to get its share of the data",
                    joining->id);
@@ -291,7 +291,7 @@ enum repair_wait_result repair_wait(struct rpc_client *rpc,
 
     progress_init(&waiter.progress, progress);
     while ((rc = poll_once(&waiter, options, file, &result, msg)) == -EAGAIN) {
-        (void)nanosleep(&pause, NULL);
+        (void)nanosleep(&pause, nullptr);
     }
     if (rc != 0) {
         progress_clear(&waiter.progress);

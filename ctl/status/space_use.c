@@ -28,10 +28,10 @@ struct space_use space_use_query(struct rpc_client *rpc,
         use.snapshot_size += best->snapshot_size;
         use.trash_size += best->trash_size;
     }
-    if (status->shards[0].leader != NULL) {
+    if (status->shards[0].leader != nullptr) {
         client.leaders[0] = status->shards[0].leader->node;
         if (usage_client_list_quotas(&client, false, &use.figures) != 0) {
-            use.figures = NULL;
+            use.figures = nullptr;
         } else {
             SORT(use.figures->quota, use.figures->n_quota, fullest_first);
         }
@@ -41,8 +41,8 @@ struct space_use space_use_query(struct rpc_client *rpc,
 
 void space_use_close(struct space_use *use)
 {
-    gabion__list_quotas_reply__free_unpacked(use->figures, NULL);
-    use->figures = NULL;
+    gabion__list_quotas_reply__free_unpacked(use->figures, nullptr);
+    use->figures = nullptr;
 }
 
 static struct usage_name path_of(const Gabion__DirectoryUsage *directory)
@@ -60,7 +60,7 @@ json_t *space_use_largest(const struct space_use *use)
     const Gabion__ListQuotasReply *figures = use->figures;
     json_t *largest = json_array();
 
-    for (size_t i = 0; figures != NULL && i < figures->n_largest; i++) {
+    for (size_t i = 0; figures != nullptr && i < figures->n_largest; i++) {
         const Gabion__DirectoryUsage *directory = figures->largest[i];
 
         json_append(&largest, usage_directory_json(
@@ -75,7 +75,7 @@ json_t *space_use_quotas(const struct space_use *use,
                          double share_min,
                          size_t n_max)
 {
-    size_t n = use->figures != NULL ? use->figures->n_quota : 0;
+    size_t n = use->figures != nullptr ? use->figures->n_quota : 0;
     json_t *quotas = json_array();
 
     for (size_t i = 0; i < n && i < n_max; i++) {
@@ -138,7 +138,7 @@ void space_use_print(const struct space_use *use, FILE *file)
             file, "%s of file data is in the trash: see gabion trash list\n",
             size_text(use->trash_size).text);
     }
-    if (use->figures != NULL) {
+    if (use->figures != nullptr) {
         print_figures(use->figures, file);
     }
 }

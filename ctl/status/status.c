@@ -25,11 +25,11 @@ static bool has_election(const struct cluster_status *status)
     for (size_t i = 0; i < status->n_shards; i++) {
         const struct shard_status *shard = &status->shards[i];
 
-        if (shard->leader == NULL && shard->n_up > shard->n_replicas / 2) {
+        if (shard->leader == nullptr && shard->n_up > shard->n_replicas / 2) {
             return true;
         }
         /* After a start or an election this lasts only for a moment. */
-        for (size_t j = 0; shard->leader != NULL && j < shard->n_replicas;
+        for (size_t j = 0; shard->leader != nullptr && j < shard->n_replicas;
              j++) {
             if (shard->replicas[j].is_catching_up) {
                 return true;
@@ -80,9 +80,9 @@ int status_collect_stable(struct rpc_client *rpc,
 struct mirror_figures status_mirrors(const struct cluster_status *status)
 {
     const struct replica_status *leader =
-        status->n_shards > 0 ? status->shards[0].leader : NULL;
+        status->n_shards > 0 ? status->shards[0].leader : nullptr;
 
-    if (leader == NULL || leader->reply == NULL) {
+    if (leader == nullptr || leader->reply == nullptr) {
         return (struct mirror_figures){ 0 };
     }
     return (struct mirror_figures){ leader->reply->n_mirrors,

@@ -11,7 +11,7 @@ static bool is_client(const struct cluster_status *status)
     for (size_t i = 0; i < status->map->n_nodes; i++) {
         const Gabion__NodeStatsReply *node = status->nodes[i].reply;
 
-        if (node != NULL && node->n_caller == 1) {
+        if (node != nullptr && node->n_caller == 1) {
             return strncmp(node->caller[0]->identity, "admin/",
                            strlen("admin/")) != 0;
         }
@@ -26,7 +26,7 @@ void status_certificates_fetch_mounts(struct cluster_status *status,
     Gabion__ListMountsReply *mounts;
     struct errmsg ignored;
 
-    if (status->shards[0].leader != NULL && !is_client(status) &&
+    if (status->shards[0].leader != nullptr && !is_client(status) &&
         mount_list_fetch(rpc, status->map, deadline_ms, &mounts, &ignored) ==
             0) {
         status->mounts = mounts;

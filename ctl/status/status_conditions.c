@@ -22,21 +22,22 @@ void status_conditions_find(struct findings *findings, bool is_complete)
 {
     const struct cluster_status *status = findings->status;
     const struct local_server_query query = {
-        .cluster = status != NULL ? status->map->id : 0, .is_running = true
+        .cluster = status != nullptr ? status->map->id : 0, .is_running = true
     };
     struct observer *observer = &findings->observer;
     struct arena *arena = findings->arena;
 
     findings->n_max = SIZE_MAX;
-    observer->has_server = local_server_find(query, arena) != NULL;
-    if (status != NULL) {
+    observer->has_server = local_server_find(query, arena) != nullptr;
+    if (status != nullptr) {
         const struct errmsg reminder = status_disks_read_reminder(status->map);
         struct disk_remedies *remedies =
             ARENA_NEW(arena, struct disk_remedies, 1);
 
         *remedies = status_disks_find_remedies(status);
         observer->remedies = remedies;
-        observer->find_disk = observer->has_server ? status_disks_find : NULL;
+        observer->find_disk =
+            observer->has_server ? status_disks_find : nullptr;
         observer->name_owner = name_owner;
         observer->space_advice =
             arena_strdup(arena, accounts_advise(status).text);
@@ -76,7 +77,7 @@ void status_conditions_print(const struct findings *findings,
                              bool with_commands,
                              FILE *file)
 {
-    for (const struct finding *finding = findings->first; finding != NULL;
+    for (const struct finding *finding = findings->first; finding != nullptr;
          finding = finding->next) {
         status_conditions_print_one(finding, with_commands, file);
     }
@@ -103,7 +104,7 @@ json_t *status_conditions_json(const struct findings *findings)
 {
     json_t *array = json_array();
 
-    for (const struct finding *finding = findings->first; finding != NULL;
+    for (const struct finding *finding = findings->first; finding != nullptr;
          finding = finding->next) {
         json_append(&array, finding_json(finding));
     }

@@ -11,10 +11,10 @@
 static struct errmsg read_reason(const char *path)
 {
     char text[sizeof(struct errmsg)];
-    FILE *file = path != NULL ? fopen(path, "re") : NULL;
-    size_t size = file != NULL ? fread(text, 1, sizeof text, file) : 0;
+    FILE *file = path != nullptr ? fopen(path, "re") : nullptr;
+    size_t size = file != nullptr ? fread(text, 1, sizeof text, file) : 0;
 
-    if (file != NULL) {
+    if (file != nullptr) {
         (void)fclose(file);
     }
     return status_disks_path((ProtobufCBinaryData){ size, (uint8_t *)text });
@@ -27,17 +27,17 @@ struct served_disk status_disks_find(const struct cluster_map *map,
                                               .is_running = true };
     struct arena arena = { 0 };
     const struct local_server *server =
-        map->id != 0 ? local_server_find(query, &arena) : NULL;
+        map->id != 0 ? local_server_find(query, &arena) : nullptr;
     const struct local_disk *disk = local_server_disk(server, node);
-    struct served_disk served = { .is_served = disk != NULL };
+    struct served_disk served = { .is_served = disk != nullptr };
 
     errmsg_set(&served.name, "%" PRIu32, node);
-    if (disk != NULL) {
+    if (disk != nullptr) {
         errmsg_set(&served.path, "%s", disk->path);
         served.name = served.path;
         served.reason =
             read_reason(local_server_reason_path(server, node, &arena));
-    } else if (server != NULL) {
+    } else if (server != nullptr) {
         char host[RPC_TARGET_SIZE_MAX];
 
         rpc_address_host(cluster_map_node(map, node)->address, host);
@@ -88,10 +88,11 @@ struct errmsg status_disks_read_reminder(const struct cluster_map *map)
                                               .is_running = true };
     struct arena arena = { 0 };
     const struct local_server *server =
-        map->id != 0 ? local_server_find(query, &arena) : NULL;
-    struct errmsg reminder = read_reason(
-        server != NULL ? arena_printf(&arena, "%s/" HOST_REMINDER, server->dir)
-                       : NULL);
+        map->id != 0 ? local_server_find(query, &arena) : nullptr;
+    struct errmsg reminder =
+        read_reason(server != nullptr
+                        ? arena_printf(&arena, "%s/" HOST_REMINDER, server->dir)
+                        : nullptr);
 
     arena_close(&arena);
     return reminder;

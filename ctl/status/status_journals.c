@@ -14,7 +14,7 @@ static void warn(void *file,
     if (!journal_dir_has_segments(path)) {
         return;
     }
-    if (dir == NULL) {
+    if (dir == nullptr) {
         (void)fprintf(file,
                       "warning: no mount can read the unsaved changes in %s: "
                       "%s\n",
@@ -41,7 +41,7 @@ void status_journals_print(FILE *file)
     struct arena arena = { 0 };
     const char *folder = fs_journal_folder(&arena);
 
-    if (folder != NULL) {
+    if (folder != nullptr) {
         journal_dir_visit(folder, warn, file);
     }
     arena_close(&arena);

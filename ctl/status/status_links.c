@@ -11,7 +11,7 @@ static bool is_down_for_a_node(const struct cluster_status *status, uint32_t id)
     for (size_t i = 0; i < status->map->n_nodes; i++) {
         const Gabion__NodeStatsReply *reply = status->nodes[i].reply;
 
-        for (size_t j = 0; reply != NULL && j < reply->n_link_fault; j++) {
+        for (size_t j = 0; reply != nullptr && j < reply->n_link_fault; j++) {
             const Gabion__LinkFault *fault = reply->link_fault[j];
 
             if (fault->node == id && fault->relay == 0 &&
@@ -37,7 +37,7 @@ bool status_links_await_relays(struct cluster_status *status,
             has_relay |= !node->up;
         }
     }
-    if (status->own_faults != NULL) {
+    if (status->own_faults != nullptr) {
         link_faults_get(rpc, LINK_FAULTS_MAX, status->own_faults);
     }
     return has_relay;

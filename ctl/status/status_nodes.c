@@ -27,9 +27,9 @@ bool status_nodes_has_problem(const struct cluster_status *status, size_t index)
     return strcmp(node_state(status, index), "up") != 0 || node->has_damage ||
            node->available <=
                (node->used + node->available) / 100 * SPACE_VERY_LOW_PERCENT ||
-           status_slow_part(status, index) != NULL ||
-           (node->reply != NULL && (node->reply->disk_is_failing ||
-                                    node->reply->metadata_disk_is_failing));
+           status_slow_part(status, index) != nullptr ||
+           (node->reply != nullptr && (node->reply->disk_is_failing ||
+                                       node->reply->metadata_disk_is_failing));
 }
 
 void status_nodes_print_rest(size_t n, FILE *file)

@@ -50,7 +50,7 @@ static size_t host_length(const char *address)
 {
     const char *colon = strrchr(address, ':');
 
-    return colon != NULL ? (size_t)(colon - address) : strlen(address);
+    return colon != nullptr ? (size_t)(colon - address) : strlen(address);
 }
 
 /* Whether all earlier nodes on the host of the node at `index` reply. */
@@ -189,7 +189,7 @@ static void append_reasons(const struct cluster_status *status,
     for (size_t i = 0; i < status->n_shards; i++) {
         const struct shard_status *shard = &status->shards[i];
 
-        reasons[shard->leader == NULL ? NO_LEADER : REPLICAS].n +=
+        reasons[shard->leader == nullptr ? NO_LEADER : REPLICAS].n +=
             shard->health != HEALTH_GOOD;
     }
     if (repair->n_objects > repair->n_lost) {
@@ -334,7 +334,7 @@ static void print_summary(const struct cluster_status *status, FILE *file)
     status_print_repair(status, file);
     print_hosts(status, file);
     maintenance_status_print(map, file);
-    status_durability_print(status, NULL, file);
+    status_durability_print(status, nullptr, file);
     status_classes_print(status, file);
 }
 
@@ -370,7 +370,7 @@ static void print_shard(const struct cluster_status *status,
 {
     const struct replica_status *leader = shard->leader;
 
-    if (leader != NULL) {
+    if (leader != nullptr) {
         (void)fprintf(file,
                       "%-5" PRIu32 " %-6" PRIu32 " %4zu of %-2zu %10" PRIu64
                       " %10" PRIu64 " %10" PRIu64 " %10" PRIu64 "\n",
@@ -409,7 +409,7 @@ static void print_shards(const struct cluster_status *status,
     for (size_t i = 0; i < 2 * status->n_shards; i++) {
         const struct shard_status *shard =
             &status->shards[i % status->n_shards];
-        bool is_urgent = is_brief && shard->leader == NULL;
+        bool is_urgent = is_brief && shard->leader == nullptr;
 
         if (is_urgent != (i < status->n_shards) ||
             (!verbose && !has_problem(shard))) {
@@ -509,7 +509,7 @@ static json_t *shard_json(const struct shard_status *shard)
 
     json_put(&object, "id", json_uint(shard->id));
     json_put(&object, "health", json_text(health_names[shard->health]));
-    if (leader != NULL) {
+    if (leader != nullptr) {
         json_put(&object, "leader", json_uint(leader->node));
         json_put(&object, "term", json_uint(leader->term));
         json_put(&object, "inodes", json_uint(leader->n_inodes));
@@ -532,7 +532,7 @@ static void put_conditions(const struct cluster_status *status, json_t **object)
     json_t *warnings = json_array();
 
     status_conditions_find(&findings, true);
-    for (const struct finding *finding = findings.first; finding != NULL;
+    for (const struct finding *finding = findings.first; finding != nullptr;
          finding = finding->next) {
         if (finding_is_warning(finding)) {
             json_append(&warnings, json_text(finding_text(finding, &arena)));
@@ -585,6 +585,6 @@ void status_print_json(const struct cluster_status *status, FILE *file)
     json_put(&object, "slots_to_move",
              json_uint(cluster_slots_count_pending(map)));
     status_classes_put(status, &object);
-    json_put(&object, "durability", status_durability_json(status, NULL));
+    json_put(&object, "durability", status_durability_json(status, nullptr));
     json_print(object, file);
 }

@@ -28,7 +28,7 @@ void status_slow_put(const struct cluster_status *status, json_t **object)
     for (size_t i = 0; i < status->map->n_nodes; i++) {
         const Gabion__SlowPart *part = status_slow_part(status, i);
 
-        if (part != NULL) {
+        if (part != nullptr) {
             json_append(&array, part_json(&status->nodes[i], part));
         }
     }

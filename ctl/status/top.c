@@ -72,7 +72,7 @@ void top_print(const struct cluster_status *before,
                FILE *file)
 {
     const struct replica_status *first =
-        now->n_shards > 0 ? now->shards[0].leader : NULL;
+        now->n_shards > 0 ? now->shards[0].leader : nullptr;
     uint64_t n_leases = 0;
 
     (void)fprintf(file, "%-5s %11s %11s %5s %9s %9s %7s %7s %7s %7s\n", "node",
@@ -82,12 +82,13 @@ void top_print(const struct cluster_status *before,
         print_node(before, now, i, seconds, file);
     }
     for (size_t i = 0; i < now->n_shards; i++) {
-        n_leases +=
-            now->shards[i].leader != NULL ? now->shards[i].leader->n_leases : 0;
+        n_leases += now->shards[i].leader != nullptr
+                        ? now->shards[i].leader->n_leases
+                        : 0;
     }
     /* Shard 0 knows all sessions. */
     (void)fprintf(file, "mounts %" PRIu64 ", leased directories %" PRIu64 "\n",
-                  first != NULL ? first->n_sessions : 0, n_leases);
+                  first != nullptr ? first->n_sessions : 0, n_leases);
 }
 
 /* ------------------------------------------------------------------ clients */
@@ -126,19 +127,19 @@ static void show(struct rpc_client *rpc,
                  bool once,
                  FILE *file)
 {
-    Gabion__ListMountsReply *clients = NULL;
+    Gabion__ListMountsReply *clients = nullptr;
     struct errmsg why = { "shard 0 has no leader" };
 
-    if (samples[1].shards[0].leader != NULL &&
+    if (samples[1].shards[0].leader != nullptr &&
         mount_list_fetch(rpc, samples[1].map, clock_mono_ms() + TIMEOUT_MS,
                          &clients, &why) != 0) {
-        clients = NULL;
+        clients = nullptr;
     }
     (void)fputs(once ? "" : CLEAR, file);
     top_print(&samples[0], &samples[1], seconds, file);
-    if (clients != NULL) {
+    if (clients != nullptr) {
         top_print_clients(clients, file);
-        gabion__list_mounts_reply__free_unpacked(clients, NULL);
+        gabion__list_mounts_reply__free_unpacked(clients, nullptr);
     } else {
         (void)fprintf(file, "\nbusiest clients: not known: %s\n", why.text);
     }
@@ -159,7 +160,7 @@ int top_show(struct rpc_client *rpc,
     while (rc == 0 && !is_over) {
         int64_t now_ms;
 
-        (void)nanosleep(&pause, NULL);
+        (void)nanosleep(&pause, nullptr);
         rc = newest_map(rpc, &newest);
         now_ms = clock_mono_ms();
         if (rc == 0) {

@@ -64,7 +64,7 @@ static int show_children(struct du *du,
                          const char *path,
                          uint64_t depth)
 {
-    struct usage_total *children = NULL;
+    struct usage_total *children = nullptr;
     size_t n = 0;
     int rc;
 
@@ -142,11 +142,11 @@ static int show_owners(const struct tree_call *call,
     struct owner *owners;
     json_t *list;
 
-    if (tree_call_option(call, option) == NULL) {
+    if (tree_call_option(call, option) == nullptr) {
         return 0;
     }
     owners = calloc(usage->n_owner + 1, sizeof *owners);
-    if (owners == NULL) {
+    if (owners == nullptr) {
         return -ENOMEM;
     }
     if (!call->json) {
@@ -216,27 +216,27 @@ static int run_du(const struct tree_call *call, struct errmsg *msg)
                      .client = { .rpc = call->rpc,
                                  .timeout_ms = USAGE_TIMEOUT_MS } };
     const char *depth_text = tree_call_option(call, "depth");
-    Gabion__UsageReply *reply = NULL;
+    Gabion__UsageReply *reply = nullptr;
     struct tree_path path = { 0 };
     Gabion__UsageRequest request =
         USAGE_REQUEST(.directory = &path.ino, .n_directory = 1);
     uint64_t depth = 0;
     int rc;
 
-    if (depth_text != NULL &&
+    if (depth_text != nullptr &&
         config_parse_uint(depth_text, 0, DEPTH_MAX, &depth) != 0) {
         errmsg_set(msg, "--depth '%s' is not a number from 0 to %u", depth_text,
                    DEPTH_MAX);
         return -EINVAL;
     }
-    rc =
-        (call->operands[0] != NULL ? tree_path_resolve : tree_path_find_listed)(
-            call->rpc, call->map, call->operands[0], &path, msg);
+    rc = (call->operands[0] != nullptr ? tree_path_resolve
+                                       : tree_path_find_listed)(
+        call->rpc, call->map, call->operands[0], &path, msg);
     if (rc != 0) {
         return rc;
     }
-    request.by_owner = tree_call_option(call, "users") != NULL ||
-                       tree_call_option(call, "groups") != NULL;
+    request.by_owner = tree_call_option(call, "users") != nullptr ||
+                       tree_call_option(call, "groups") != nullptr;
     do {
         du.client.map = du.light.map;
         rc = usage_client_read(&du.client,
@@ -245,7 +245,7 @@ static int run_du(const struct tree_call *call, struct errmsg *msg)
     } while (light_client_follows(&du.light, rc));
     if (rc == 0) {
         rc = show(&du, &path, reply, depth);
-        gabion__usage_reply__free_unpacked(reply, NULL);
+        gabion__usage_reply__free_unpacked(reply, nullptr);
     }
     light_client_close(&du.light);
     return usage_describe_error(rc, msg);

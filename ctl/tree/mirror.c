@@ -170,18 +170,19 @@ static size_t show(const struct tree_call *call,
         struct row row = { .schedule = schedule, .now_ms = list->now_ms };
         char path[PATH_MAX];
 
-        if (schedule->mirror == NULL) {
+        if (schedule->mirror == nullptr) {
             continue;
         }
         row.path = tree_path_of(call->rpc, call->map, schedule->directory,
-                                schedule->path, path, NULL) == 0
+                                schedule->path, path, nullptr) == 0
                        ? path
                        : schedule->path;
         if (!path_is_within(row.path, top)) {
             continue;
         }
-        row.report =
-            schedule->mirror->report != NULL ? schedule->mirror->report : &none;
+        row.report = schedule->mirror->report != nullptr
+                         ? schedule->mirror->report
+                         : &none;
         row.is_read_only =
             cluster_map_is_mirrored(call->map, ino_realm(schedule->directory));
         if (call->json) {
@@ -199,10 +200,10 @@ static int run_status(const struct tree_call *call, struct errmsg *msg)
     const struct snapshot_client client = { .rpc = call->rpc,
                                             .map = call->map };
     struct tree_path top = { .path = "/" };
-    Gabion__ListSnapshotsReply *list = NULL;
+    Gabion__ListSnapshotsReply *list = nullptr;
     json_t *array;
     size_t n;
-    int rc = call->operands[0] != NULL
+    int rc = call->operands[0] != nullptr
                  ? tree_path_resolve(call->rpc, call->map, call->operands[0],
                                      &top, msg)
                  : 0;
@@ -213,7 +214,7 @@ static int run_status(const struct tree_call *call, struct errmsg *msg)
     if (rc != 0) {
         return rc;
     }
-    array = call->json ? json_array() : NULL;
+    array = call->json ? json_array() : nullptr;
     n = show(call, list, top.path, &array);
     if (call->json) {
         json_print(json_pack("{s:o}", "mirrors", array), call->file);

@@ -71,7 +71,7 @@ int policy_batch_add(struct policy_batch *batch,
                      uint32_t policy)
 {
     batch->changes[batch->n++] =
-        (struct policy_change){ ino, policy, attr != NULL ? attr->policy : 0,
-                                attr != NULL ? attr->reserved : 0 };
+        (struct policy_change){ ino, policy, attr != nullptr ? attr->policy : 0,
+                                attr != nullptr ? attr->reserved : 0 };
     return batch->n == POLICY_BATCH_MAX ? policy_batch_flush(batch) : 0;
 }

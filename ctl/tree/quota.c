@@ -58,13 +58,13 @@ static int parse_count(const char *text, uint64_t *ret_count)
     char *end;
     double count = strtod(text, &end);
     const char *unit =
-        *end != '\0' ? strchr(units, tolower((unsigned char)*end)) : NULL;
+        *end != '\0' ? strchr(units, tolower((unsigned char)*end)) : nullptr;
 
     if (end != text + strspn(text, "0123456789.") ||
-        end[unit != NULL] != '\0') {
+        end[unit != nullptr] != '\0') {
         return -EINVAL;
     }
-    for (ptrdiff_t i = 0; unit != NULL && i <= unit - units; i++) {
+    for (ptrdiff_t i = 0; unit != nullptr && i <= unit - units; i++) {
         count *= 1000;
     }
     *ret_count = count <= (double)QUOTA_AMOUNT_MAX ? (uint64_t)(count + 0.001)
@@ -82,7 +82,7 @@ static int parse_limit(const struct tree_call *call,
     const char *text = tree_call_option(call, option);
     bool is_size = strcmp(option, "bytes") == 0;
 
-    if (text == NULL) {
+    if (text == nullptr) {
         return 0;
     }
     if (strcmp(text, "none") == 0 || strcmp(text, "unlimited") == 0) {
@@ -105,7 +105,8 @@ static int parse_subject(struct run *run, struct errmsg *msg)
     const char *user = tree_call_option(call, "user");
     const char *group = tree_call_option(call, "group");
     const char *word = call->command->word;
-    int n = (call->operands[0] != NULL) + (user != NULL) + (group != NULL);
+    int n =
+        (call->operands[0] != nullptr) + (user != nullptr) + (group != nullptr);
     int rc;
 
     gabion__quota__init(&run->subject);
@@ -117,10 +118,11 @@ static int parse_subject(struct run *run, struct errmsg *msg)
         return -EINVAL;
     }
     run->has_subject = true;
-    if (call->operands[0] == NULL) {
-        run->subject.kind = user != NULL ? GABION__QUOTA_KIND__QUOTA_USER
-                                         : GABION__QUOTA_KIND__QUOTA_GROUP;
-        return usage_parse_owner(run->subject.kind, user != NULL ? user : group,
+    if (call->operands[0] == nullptr) {
+        run->subject.kind = user != nullptr ? GABION__QUOTA_KIND__QUOTA_USER
+                                            : GABION__QUOTA_KIND__QUOTA_GROUP;
+        return usage_parse_owner(run->subject.kind,
+                                 user != nullptr ? user : group,
                                  &run->subject.id, msg);
     }
     rc = (strcmp(word, "remove") == 0 ? tree_path_find : tree_path_resolve)(
@@ -136,8 +138,8 @@ static int fetch(struct run *run, bool measures, struct errmsg *msg)
 {
     int rc;
 
-    gabion__list_quotas_reply__free_unpacked(run->list, NULL);
-    run->list = NULL;
+    gabion__list_quotas_reply__free_unpacked(run->list, nullptr);
+    run->list = nullptr;
     rc = usage_client_list_quotas(&run->client, measures, &run->list);
     return tree_path_explain_refusal(run->call->rpc, run->call->map, "quotas",
                                      usage_describe_error(rc, msg), msg);
@@ -257,8 +259,8 @@ static int parse_limits(struct run *run, struct errmsg *msg)
 {
     int rc;
 
-    if (tree_call_option(run->call, "bytes") == NULL &&
-        tree_call_option(run->call, "files") == NULL) {
+    if (tree_call_option(run->call, "bytes") == nullptr &&
+        tree_call_option(run->call, "files") == nullptr) {
         errmsg_set(msg, "missing limit: give --bytes, --files or both");
         return -EINVAL;
     }
@@ -285,11 +287,11 @@ static int set_quota(struct run *run, struct errmsg *msg)
     if (rc != 0) {
         return rc;
     }
-    if (run->call->progress != NULL && wait_ms > QUOTA_TERM_MS) {
+    if (run->call->progress != nullptr && wait_ms > QUOTA_TERM_MS) {
         (void)fputs("waiting until all mounts obey the quota\n",
                     run->call->progress);
     }
-    (void)poll(NULL, 0, (int)wait_ms);
+    (void)poll(nullptr, 0, (int)wait_ms);
     rc = fetch(run, true, msg);
     if (rc == 0) {
         show(run, true);
@@ -349,7 +351,7 @@ static int run_quota(const struct tree_call *call, struct errmsg *msg)
         rc = tree_call_is(call, "set") ? set_quota(&run, msg)
                                        : remove_quota(&run, msg);
     }
-    gabion__list_quotas_reply__free_unpacked(run.list, NULL);
+    gabion__list_quotas_reply__free_unpacked(run.list, nullptr);
     return rc;
 }
 

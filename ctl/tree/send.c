@@ -104,15 +104,15 @@ static const struct option_rule {
       { "full", "keep", "part-size", "max-age", "adopt", "forget", "endpoint",
         "region", "credentials" },
       { "resume" } },
-    { &send_group, "forget", { NULL }, { "adopt", "full", "since" } },
-    { &send_group, "keep", { "no-grace" }, { NULL } },
-    { &send_group, "full", { NULL }, { "since" } },
+    { &send_group, "forget", { nullptr }, { "adopt", "full", "since" } },
+    { &send_group, "keep", { "no-grace" }, { nullptr } },
+    { &send_group, "full", { nullptr }, { "since" } },
     { &receive_group,
       "from",
       { "snapshot", "endpoint", "region", "credentials" },
       { "token", "abort" } },
-    { &receive_group, "path", { NULL }, { "token", "abort", "force" } },
-    { &receive_group, "local", { NULL }, { "token", "abort", "force" } },
+    { &receive_group, "path", { nullptr }, { "token", "abort", "force" } },
+    { &receive_group, "local", { nullptr }, { "token", "abort", "force" } },
 };
 
 /* Check how a call of these two groups combines its options.
@@ -121,11 +121,11 @@ static int check_options(struct tree_call *call, struct errmsg *msg)
 {
     for (size_t i = 0; i < sizeof rules / sizeof *rules; i++) {
         const struct option_rule *rule = &rules[i];
-        bool is_given = tree_call_option(call, rule->option) != NULL;
+        bool is_given = tree_call_option(call, rule->option) != nullptr;
         const char *const *other = is_given ? rule->excluded : rule->dependent;
 
-        for (; rule->group == call->group && *other != NULL; other++) {
-            if (tree_call_option(call, *other) != NULL) {
+        for (; rule->group == call->group && *other != nullptr; other++) {
+            if (tree_call_option(call, *other) != nullptr) {
                 errmsg_set(msg, "--%s %s --%s", *other,
                            is_given ? "cannot be combined with" : "needs",
                            rule->option);

@@ -40,7 +40,7 @@ static void begin(struct edit *edit,
 static int finish(struct edit *edit, int rc)
 {
     snapshot_list_free(edit->list);
-    gabion__snapshot__free_unpacked(edit->result, NULL);
+    gabion__snapshot__free_unpacked(edit->result, nullptr);
     return rc;
 }
 
@@ -49,7 +49,7 @@ static int take_name(struct edit *edit, const char *what, struct errmsg *msg)
 {
     const char *name = edit->call->operands[1];
 
-    if (name == NULL) {
+    if (name == nullptr) {
         return 0;
     }
     (void)snprintf(edit->name, sizeof edit->name, "%s", name);
@@ -72,7 +72,7 @@ static int check_owner(const struct edit *edit,
         return 0;
     }
     if (strcmp(snapshot->path, edit->directory.path) == 0) {
-        rc = tree_path_of(edit->call->rpc, edit->call->map, owner, NULL,
+        rc = tree_path_of(edit->call->rpc, edit->call->map, owner, nullptr,
                           current, &why);
     }
     if (rc == 0 || rc == -ENAMETOOLONG) {
@@ -92,7 +92,8 @@ static int choose(struct edit *edit, const char *name, struct errmsg *msg)
     const char *text = tree_call_option(edit->call, "number");
     uint64_t number = 0;
 
-    if (text != NULL && config_parse_uint(text, 1, INT64_MAX, &number) != 0) {
+    if (text != nullptr &&
+        config_parse_uint(text, 1, INT64_MAX, &number) != 0) {
         errmsg_set(msg, "invalid --number '%s': expected a positive number",
                    text);
         return -EINVAL;
@@ -110,7 +111,7 @@ static int choose(struct edit *edit, const char *name, struct errmsg *msg)
         if (rc != 0) {
             return rc;
         }
-        if (edit->found != NULL) {
+        if (edit->found != nullptr) {
             errmsg_set(msg,
                        "several directories have had this path and such a "
                        "snapshot: add --number %" PRIu64 " for that of %s, or "
@@ -123,7 +124,7 @@ static int choose(struct edit *edit, const char *name, struct errmsg *msg)
         }
         edit->found = snapshot;
     }
-    if (edit->found == NULL) {
+    if (edit->found == nullptr) {
         errmsg_set(
             msg, "snapshot '%s' of %s does not exist: see gabion snapshot list",
             name, edit->directory.path);
@@ -141,7 +142,7 @@ static int find(struct edit *edit, struct errmsg *msg)
     char path[PATH_MAX];
     int rc;
 
-    if (at == NULL || at == operand || at - operand >= PATH_MAX) {
+    if (at == nullptr || at == operand || at - operand >= PATH_MAX) {
         errmsg_set(msg, "invalid snapshot '%s': expected DIR@NAME", operand);
         return -EINVAL;
     }
@@ -167,7 +168,7 @@ static int send_and_print(struct edit *edit,
                                     &edit->result, msg);
 
     if (rc == 0 && edit->call->json) {
-        json_print(snapshot_json(edit->result, edit->directory.path, NULL),
+        json_print(snapshot_json(edit->result, edit->directory.path, nullptr),
                    file);
     } else if (rc == 0) {
         (void)fprintf(file, "%s ", verb);
@@ -254,13 +255,13 @@ static void print_deleted(const struct edit *edit,
         json_t *object =
             snapshot_json(edit->found, edit->directory.path, space);
 
-        json_put(&object, "deleted", json_boolean(space == NULL));
+        json_put(&object, "deleted", json_boolean(space == nullptr));
         json_print(object, file);
         return;
     }
-    (void)fputs(space != NULL ? "deleting " : "deleted ", file);
+    (void)fputs(space != nullptr ? "deleting " : "deleted ", file);
     snapshot_print_name(edit->found, edit->directory.path, file);
-    if (space != NULL) {
+    if (space != nullptr) {
         (void)fprintf(file, " would free %s, or %s with parity",
                       size_text(space->size).text,
                       size_text(space->raw_size).text);
@@ -285,7 +286,7 @@ static int predict(const struct edit *edit, struct errmsg *msg)
 
 int snapshot_run_delete(const struct tree_call *call, struct errmsg *msg)
 {
-    bool is_dry = tree_call_option(call, "dry-run") != NULL;
+    bool is_dry = tree_call_option(call, "dry-run") != nullptr;
     struct edit edit;
     int rc;
 
@@ -294,12 +295,12 @@ int snapshot_run_delete(const struct tree_call *call, struct errmsg *msg)
                  : GABION__SNAPSHOT_ACTION__SNAPSHOT_DELETE);
     rc = find(&edit, msg);
     if (rc == 0) {
-        rc = snapshot_client_change(&edit.client, &edit.request, NULL, msg);
+        rc = snapshot_client_change(&edit.client, &edit.request, nullptr, msg);
     }
     if (rc == 0 && is_dry) {
         rc = predict(&edit, msg);
     } else if (rc == 0) {
-        print_deleted(&edit, NULL);
+        print_deleted(&edit, nullptr);
     }
     return finish(&edit, rc);
 }
@@ -373,12 +374,12 @@ int snapshot_run_lock(const struct tree_call *call, struct errmsg *msg)
     struct edit edit;
     int rc;
 
-    if ((until == NULL) == (tree_call_option(call, "for") == NULL)) {
+    if ((until == nullptr) == (tree_call_option(call, "for") == nullptr)) {
         errmsg_set(msg, "a lock needs either --for TIME or --until DATE");
         return -EINVAL;
     }
     begin(&edit, call, GABION__SNAPSHOT_ACTION__SNAPSHOT_LOCK);
-    rc = until != NULL
+    rc = until != nullptr
              ? parse_date(until, &edit.request.until_ms, msg)
              : snapshot_option_seconds(call, "for", SNAPSHOT_LOCK_S_MAX,
                                        &edit.request.lock_s, msg);

@@ -73,14 +73,14 @@ static int show(const struct tree_call *call,
     if (rc != 0) {
         return rc;
     }
-    array = call->json ? json_array() : NULL;
+    array = call->json ? json_array() : nullptr;
     for (size_t i = 0; i < all->n_schedule; i++) {
         Gabion__SnapshotSchedule *schedule = all->schedule[i];
         bool is_missed = snapshot_schedule_deadline(schedule) <= all->now_ms;
         char current[PATH_MAX];
         const char *path;
 
-        if (schedule->mirror != NULL) {
+        if (schedule->mirror != nullptr) {
             continue;
         }
         if (schedule->spared_until_ms <= all->now_ms) {
@@ -88,7 +88,7 @@ static int show(const struct tree_call *call,
         }
         if (rc != -EHOSTUNREACH) {
             rc = tree_path_of(call->rpc, call->map, schedule->directory,
-                              schedule->path, current, NULL);
+                              schedule->path, current, nullptr);
         }
         path = rc == 0 ? current : schedule->path;
         if (path_is_within(path, top) && call->json) {
@@ -122,10 +122,10 @@ static int send_change(const struct tree_call *call,
     Gabion__ChangeSnapshotRequest request =
         CHANGE_SNAPSHOT_REQUEST(.directory = directory, .schedule = schedule);
 
-    request.action = schedule != NULL
+    request.action = schedule != nullptr
                          ? GABION__SNAPSHOT_ACTION__SNAPSHOT_SCHEDULE
                          : GABION__SNAPSHOT_ACTION__SNAPSHOT_UNSCHEDULE;
-    return snapshot_client_change(&client, &request, NULL, msg);
+    return snapshot_client_change(&client, &request, nullptr, msg);
 }
 
 /* End the schedule of `directory`, which may be 0, and that of a removed
@@ -135,7 +135,7 @@ static int end(const struct tree_call *call,
                const char *path,
                struct errmsg *msg)
 {
-    Gabion__ListSnapshotsReply *all = NULL;
+    Gabion__ListSnapshotsReply *all = nullptr;
     bool is_found = false;
     int rc = list(call, &all, msg);
 
@@ -146,9 +146,9 @@ static int end(const struct tree_call *call,
         if (schedule->directory == directory ||
             (strcmp(schedule->path, path) == 0 &&
              tree_path_of(call->rpc, call->map, schedule->directory, path,
-                          current, NULL) == -ENOENT)) {
+                          current, nullptr) == -ENOENT)) {
             is_found = true;
-            rc = send_change(call, schedule->directory, NULL, msg);
+            rc = send_change(call, schedule->directory, nullptr, msg);
         }
     }
     snapshot_list_free(all);
@@ -195,16 +195,16 @@ static int set(const struct tree_call *call,
 
 int snapshot_run_schedule(const struct tree_call *call, struct errmsg *msg)
 {
-    bool is_off = tree_call_option(call, "off") != NULL;
+    bool is_off = tree_call_option(call, "off") != nullptr;
     struct tree_path directory = { .path = "/" };
     size_t n_options = 0;
     int rc = 0;
 
     for (size_t i = 0; i < TREE_OPTIONS_MAX; i++) {
-        n_options += call->values[i] != NULL;
+        n_options += call->values[i] != nullptr;
     }
-    n_options -= tree_call_option(call, "yes") != NULL;
-    if (n_options > 0 && call->operands[0] == NULL) {
+    n_options -= tree_call_option(call, "yes") != nullptr;
+    if (n_options > 0 && call->operands[0] == nullptr) {
         errmsg_set(msg, "missing argument: the directory");
         return -EINVAL;
     }
@@ -214,7 +214,7 @@ int snapshot_run_schedule(const struct tree_call *call, struct errmsg *msg)
     }
     if (n_options > 0 && !is_off) {
         rc = set(call, &directory, msg);
-    } else if (call->operands[0] != NULL) {
+    } else if (call->operands[0] != nullptr) {
         rc = tree_path_find(call->rpc, call->map, call->operands[0], &directory,
                             msg);
     }

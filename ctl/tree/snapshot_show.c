@@ -43,7 +43,7 @@ int snapshot_space_read(const struct tree_call *call,
 
     *ret_calls = (struct shard_calls){ .rpc = call->rpc, .map = call->map };
     shard_calls_run(ret_calls, &round); /* finds the leaders quickly */
-    if (shard_calls_check(ret_calls, -EOPNOTSUPP, NULL) == 0) {
+    if (shard_calls_check(ret_calls, -EOPNOTSUPP, nullptr) == 0) {
         request.with_sizes = true;
         round.attempt_ms = SIZES_MS;
         shard_calls_run(ret_calls, &round);
@@ -55,7 +55,7 @@ struct snapshot_space snapshot_space_sum(const struct shard_calls *calls,
                                          uint64_t number)
 {
     struct snapshot_space space = {
-        .is_known = shard_calls_check(calls, -EOPNOTSUPP, NULL) == 0
+        .is_known = shard_calls_check(calls, -EOPNOTSUPP, nullptr) == 0
     };
 
     for (size_t i = 0; space.is_known && i < calls->map->n_shards; i++) {
@@ -107,7 +107,7 @@ json_t *snapshot_json(const Gabion__Snapshot *snapshot,
              json_integer(snapshot->locked_until_ms));
     json_put(&object, "pause_ms", json_uint(snapshot->pause_ms));
     json_put(&object, "late_mounts", json_uint(snapshot->n_late_session));
-    if (space != NULL) {
+    if (space != nullptr) {
         put_space(&object, space);
     }
     return object;
@@ -203,7 +203,7 @@ static void enter_directory(struct listing *listing,
                  ? -EHOSTUNREACH
                  : tree_path_of(listing->call->rpc, listing->call->map,
                                 snapshot_owner(snapshot), snapshot->path,
-                                listing->path, NULL);
+                                listing->path, nullptr);
 
     listing->is_removed = rc == -ENOENT;
     listing->is_degraded = rc == -EHOSTUNREACH;
@@ -251,7 +251,7 @@ int snapshot_run_list(const struct tree_call *call, struct errmsg *msg)
     if (rc != 0) {
         return rc;
     }
-    listing.json = call->json ? json_array() : NULL;
+    listing.json = call->json ? json_array() : nullptr;
     if (listing.list->n_snapshot > 0) {
         total = show_all(&listing);
     }

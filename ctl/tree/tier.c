@@ -79,7 +79,7 @@ static struct place *find_place(struct survey *survey,
         }
     }
     if (ARRAY_GROW(&survey->places, survey->n_places) != 0) {
-        return NULL;
+        return nullptr;
     }
     survey->places[survey->n_places] =
         (struct place){ .tier = tier, .stored = stored };
@@ -112,7 +112,7 @@ static int add_extent(struct survey *survey,
         stored = policy_of_object(&object.id, object.k, object.m, object.unit);
     }
     place = find_place(survey, page->attr->policy, stored);
-    if (place == NULL) {
+    if (place == nullptr) {
         return -ENOMEM;
     }
     place->bytes += extent->length;
@@ -142,7 +142,7 @@ static int request_move(struct survey *survey, uint64_t ino, uint32_t policy)
                                                       : "has failed");
         return -ENOSPC;
     }
-    return policy_batch_add(&survey->batch, ino, NULL, policy);
+    return policy_batch_add(&survey->batch, ino, nullptr, policy);
 }
 
 static int add_file(struct survey *survey, uint64_t ino)
@@ -170,7 +170,7 @@ static int add_file(struct survey *survey, uint64_t ino)
         }
         policy = page->attr->policy;
         is_end = page->end || page->n_extent == 0;
-        gabion__get_layout_reply__free_unpacked(page, NULL);
+        gabion__get_layout_reply__free_unpacked(page, nullptr);
     }
     survey->n_files++;
     survey->n_tiered += policy_has_tiers(policy);
@@ -216,7 +216,7 @@ static int walk(struct survey *survey, const struct tree_path *path)
     int rc;
 
     free(survey->places);
-    survey->places = NULL;
+    survey->places = nullptr;
     survey->n_places = 0;
     survey->n_files = survey->n_tiered = survey->moving_bytes = 0;
     survey->refused_bytes = 0;

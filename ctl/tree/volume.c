@@ -66,15 +66,16 @@ static int run_create(const struct tree_call *call, struct errmsg *msg)
 
 static int run_list(const struct tree_call *call, struct errmsg *msg)
 {
-    json_t *volumes = call->json ? json_array() : NULL;
+    json_t *volumes = call->json ? json_array() : nullptr;
 
     for (uint32_t number = 1; number <= MAP_CLIENTS_MAX; number++) {
         const struct cluster_restrictions *realm =
             volume_find(call->map, number);
         char path[PATH_MAX];
-        int rc = realm != NULL ? tree_path_of(call->rpc, call->map, realm->root,
-                                              realm->path, path, msg)
-                               : -ENOENT;
+        int rc = realm != nullptr
+                     ? tree_path_of(call->rpc, call->map, realm->root,
+                                    realm->path, path, msg)
+                     : -ENOENT;
 
         if (rc == 0 && call->json) {
             json_append(&volumes, json_pack("{s:o}", "path", json_text(path)));

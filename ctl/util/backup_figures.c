@@ -6,7 +6,7 @@
 
 void backup_figures_print(const Gabion__ListSnapshotsReply *list, FILE *file)
 {
-    for (size_t i = 0; list != NULL && i < list->n_backup; i++) {
+    for (size_t i = 0; list != nullptr && i < list->n_backup; i++) {
         const Gabion__BackupJob *job = list->backup[i];
         uint64_t stored_ms = backup_job_age_ms(job, job->stored, list->now_ms);
         uint64_t verified_ms =
@@ -63,7 +63,7 @@ static json_t *job_json(const Gabion__BackupJob *job, int64_t now_ms)
 
 void backup_figures_put(const Gabion__ListSnapshotsReply *list, json_t **object)
 {
-    if (list != NULL && list->n_backup > 0) {
+    if (list != nullptr && list->n_backup > 0) {
         json_t *backups = json_array();
 
         for (size_t i = 0; i < list->n_backup; i++) {

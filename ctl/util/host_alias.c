@@ -19,12 +19,13 @@ static bool is_same_ip(const struct sockaddr *a, const struct sockaddr *b)
     size_t size = a->sa_family == AF_INET ? sizeof(struct sockaddr_in)
                                           : sizeof(struct sockaddr_in6);
 
-    return b != NULL && a->sa_family == b->sa_family && memcmp(a, b, size) == 0;
+    return b != nullptr && a->sa_family == b->sa_family &&
+           memcmp(a, b, size) == 0;
 }
 
 static bool has_ip(const struct host *host, const struct sockaddr *ip)
 {
-    for (const struct addrinfo *at = host->addresses; at != NULL;
+    for (const struct addrinfo *at = host->addresses; at != nullptr;
          at = at->ai_next) {
         if (is_same_ip(at->ai_addr, ip)) {
             return true;
@@ -43,7 +44,7 @@ static bool is_local(const struct host *host)
     struct ifaddrs *interfaces;
 
     if (getifaddrs(&interfaces) == 0) {
-        for (const struct ifaddrs *at = interfaces; at != NULL;
+        for (const struct ifaddrs *at = interfaces; at != nullptr;
              at = at->ifa_next) {
             is = is || has_ip(host, at->ifa_addr);
         }
@@ -59,8 +60,8 @@ static void resolve(const char *address, struct host *host)
 
     rpc_address_host(address, name);
     name[strcspn(name, "]")] = '\0';
-    if (getaddrinfo(name + (name[0] == '['), NULL, &hints, &host->addresses) ==
-        0) {
+    if (getaddrinfo(name + (name[0] == '['), nullptr, &hints,
+                    &host->addresses) == 0) {
         host->is_local = is_local(host);
     }
 }
@@ -69,7 +70,7 @@ static bool is_same_host(const struct host *a, const struct host *b)
 {
     bool is = a->is_local && b->is_local;
 
-    for (const struct addrinfo *at = a->addresses; at != NULL;
+    for (const struct addrinfo *at = a->addresses; at != nullptr;
          at = at->ai_next) {
         is = is || has_ip(b, at->ai_addr);
     }
@@ -115,7 +116,7 @@ int host_alias_check(const struct cluster_node *nodes,
     bool adds_host = false;
     int rc = 0;
 
-    if (hosts == NULL) {
+    if (hosts == nullptr) {
         errmsg_set(msg, "out of memory");
         return -ENOMEM;
     }
@@ -130,7 +131,7 @@ int host_alias_check(const struct cluster_node *nodes,
         }
     }
     for (size_t i = 0; i < n; i++) {
-        if (hosts[i].addresses != NULL) {
+        if (hosts[i].addresses != nullptr) {
             freeaddrinfo(hosts[i].addresses);
         }
     }

@@ -15,7 +15,7 @@ static bool is_in_range(const char *word, uint32_t id)
     uint64_t last;
     char text[8];
 
-    if (dash == NULL || dash - word >= (int)sizeof text) {
+    if (dash == nullptr || dash - word >= (int)sizeof text) {
         return false;
     }
     (void)snprintf(text, sizeof text, "%.*s", (int)(dash - word), word);

@@ -18,7 +18,7 @@ static bool is_awaited(const struct cluster_map *map,
     for (uint32_t i = 0; i < n && map->version > UNFORMED_VERSION; i++) {
         const struct cluster_node *node = cluster_map_node(map, first + i);
 
-        if (node == NULL || node->incarnation == 0 || node->is_dead) {
+        if (node == nullptr || node->incarnation == 0 || node->is_dead) {
             return true;
         }
     }
@@ -33,14 +33,14 @@ static bool poll_map(struct rpc_client *rpc,
     struct cluster_map *map;
 
     while (clock_mono_ms() < query->deadline_ms &&
-           cluster_client_get_map(rpc, query, &map, NULL) == 0) {
+           cluster_client_get_map(rpc, query, &map, nullptr) == 0) {
         bool is_done = !is_awaited(map, first, n);
 
         cluster_map_unref(map);
         if (is_done) {
             return true;
         }
-        (void)nanosleep(&(struct timespec){ .tv_nsec = POLL_NS }, NULL);
+        (void)nanosleep(&(struct timespec){ .tv_nsec = POLL_NS }, nullptr);
     }
     return false;
 }
@@ -59,7 +59,7 @@ static bool poll_others(struct rpc_client *rpc,
                                        clock_mono_ms() + timeout_ms };
     bool is_done;
 
-    if (others == NULL) {
+    if (others == nullptr) {
         return false;
     }
     for (size_t i = 0; i < conf->n_nodes; i++) {
@@ -78,8 +78,8 @@ bool node_wait_registered(const char *conf_path,
                           uint32_t n,
                           int64_t timeout_ms)
 {
-    struct cluster_map *conf = NULL;
-    struct rpc_client *rpc = NULL;
+    struct cluster_map *conf = nullptr;
+    struct rpc_client *rpc = nullptr;
     struct errmsg unused;
     bool is_done = cluster_map_load(conf_path, &conf, &unused) == 0 &&
                    cluster_client_new(identity_path, &rpc, &unused) == 0 &&

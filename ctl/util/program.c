@@ -10,16 +10,16 @@
 
 void program_exec(const char *folder, const char *name, char *const *argv)
 {
-    char *dir = realpath("/proc/self/exe", NULL);
+    char *dir = realpath("/proc/self/exe", nullptr);
 
-    if (dir != NULL) {
+    if (dir != nullptr) {
         struct arena arena = { 0 };
         const char *own;
 
         *strrchr(dir, '/') = '\0';
         own = strrchr(dir, '/');
         (void)execv(arena_printf(&arena, "%s/%s", dir, name), argv);
-        if (own != NULL && strcmp(own, "/ctl") == 0) {
+        if (own != nullptr && strcmp(own, "/ctl") == 0) {
             (void)execv(arena_printf(&arena, "%s/../%s/%s", dir, folder, name),
                         argv);
         }

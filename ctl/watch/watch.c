@@ -71,8 +71,8 @@ static void catch_signals(void)
     const struct sigaction action = { .sa_handler = note_signal,
                                       .sa_flags = (int)SA_RESETHAND };
 
-    (void)sigaction(SIGINT, &action, NULL);
-    (void)sigaction(SIGTERM, &action, NULL);
+    (void)sigaction(SIGINT, &action, nullptr);
+    (void)sigaction(SIGTERM, &action, nullptr);
     (void)signal(SIGPIPE, SIG_IGN);
 }
 
@@ -90,7 +90,7 @@ static bool is_selected(const struct watch *watch,
                         const struct feed_event *event)
 {
     return (watch->options->kinds >> event->kind & 1) != 0 &&
-           (watch->name == NULL || event->kind == FEED_GAP ||
+           (watch->name == nullptr || event->kind == FEED_GAP ||
             strcmp(event->at.path, watch->name) == 0 ||
             (event->kind == FEED_MOVE &&
              strcmp(event->from.path, watch->name) == 0));
@@ -137,7 +137,7 @@ static int open_cursor(struct watch *watch)
     const char *file = watch->options->cursor_file;
     struct local_path local;
 
-    if (local_path_translate(file, &local, NULL) == 0 &&
+    if (local_path_translate(file, &local, nullptr) == 0 &&
         local.hosts[0] != '\0' &&
         path_is_within(local.path, watch->path.path)) {
         errmsg_set(watch->msg,
@@ -157,7 +157,7 @@ static int choose_root(struct watch *watch)
     const char *last = strrchr(path->path, '/');
     bool is_file = path->ino != 0 ? path->type != S_IFDIR : cursor->is_of_file;
 
-    if (path->ino == 0 && cursor->line == NULL) {
+    if (path->ino == 0 && cursor->line == nullptr) {
         errmsg_set(watch->msg, "%s does not exist in the Gabion filesystem",
                    path->path);
         return -ENOENT;
@@ -165,7 +165,7 @@ static int choose_root(struct watch *watch)
     watch->is_gone =
         is_file ? last != path->path + path->directory_length : path->ino == 0;
     watch->root = watch->is_gone ? cursor->root : path->directory;
-    watch->name = is_file ? last + 1 : NULL;
+    watch->name = is_file ? last + 1 : nullptr;
     return 0;
 }
 
@@ -178,7 +178,7 @@ static int open_feed(struct watch *watch, const char *position)
         .cursor = position,
         .wants_internal = true,
         .keep_s = watch->options->keep_s,
-        .is_wanted = watch->name != NULL ? is_in_root : NULL,
+        .is_wanted = watch->name != nullptr ? is_in_root : nullptr,
         .context = watch,
     };
     struct errmsg why = { "" };
@@ -188,7 +188,7 @@ static int open_feed(struct watch *watch, const char *position)
         return watch_cursor_refuse(cursor, why.text, watch->msg);
     }
     /* Another directory has taken the place of the one that was watched. */
-    if (rc == 0 && position != NULL && cursor->root != watch->root) {
+    if (rc == 0 && position != nullptr && cursor->root != watch->root) {
         rc = print_event(watch, &(struct feed_event){ .kind = FEED_GAP });
     }
     return rc;
@@ -230,10 +230,10 @@ static int follow_conversion(struct watch *watch)
         return print_event(watch, &(struct feed_event){ .kind = FEED_GAP });
     }
     feed_close(watch->feed);
-    watch->feed = NULL;
+    watch->feed = nullptr;
     watch->root = watch->path.directory;
     watch->owes_gap = true;
-    return open_feed(watch, NULL);
+    return open_feed(watch, nullptr);
 }
 
 static int store_cursor(struct watch *watch, const char *line)
@@ -255,16 +255,17 @@ static int save_cursor(struct watch *watch)
     char *line;
     int rc = -ENOMEM;
 
-    if (watch->cursor.path == NULL || !feed_is_started(watch->feed)) {
+    if (watch->cursor.path == nullptr || !feed_is_started(watch->feed)) {
         return 0;
     }
     position = feed_cursor(watch->feed);
-    line = position != NULL
-               ? watch_cursor_format(watch->name != NULL, watch->root, position)
-               : NULL;
-    if (line != NULL) {
-        rc = old != NULL && strcmp(old, line) == 0 ? 0
-                                                   : store_cursor(watch, line);
+    line = position != nullptr ? watch_cursor_format(watch->name != nullptr,
+                                                     watch->root, position)
+                               : nullptr;
+    if (line != nullptr) {
+        rc = old != nullptr && strcmp(old, line) == 0
+                 ? 0
+                 : store_cursor(watch, line);
     }
     watch->saved_ms = clock_mono_ms();
     watch->has_printed = false;
@@ -277,11 +278,11 @@ static int save_cursor(struct watch *watch)
 static void reload_identity(struct watch *watch)
 {
     const struct tree_call *call = watch->call;
-    struct identity *identity = NULL;
+    struct identity *identity = nullptr;
 
-    if (call->identity != NULL &&
+    if (call->identity != nullptr &&
         identity_load_changed(call->identity, &watch->identity, &identity,
-                              NULL) == 0) {
+                              nullptr) == 0) {
         (void)rpc_client_set_identity(call->rpc, identity);
     }
     identity_unref(identity);
@@ -386,7 +387,7 @@ int watch_run(const struct tree_call *call,
                            .light = { .rpc = call->rpc, .map = call->map } };
     int rc = find_path(&watch);
 
-    if (rc == 0 && options->cursor_file != NULL) {
+    if (rc == 0 && options->cursor_file != nullptr) {
         rc = open_cursor(&watch);
     }
     catch_signals();

@@ -47,7 +47,7 @@ static int parse_events(struct tree_call *call,
     struct watch_options *options = call->request;
     char *rest = arena_copy(&call->arena, text, strlen(text));
 
-    while (rest != NULL) {
+    while (rest != nullptr) {
         const char *word = strsep(&rest, ",");
         enum feed_kind kind = FEED_CREATE;
 
@@ -91,7 +91,7 @@ static int check(struct tree_call *call, struct errmsg *msg)
 
     for (size_t i = 0; i < sizeof dependents / sizeof *dependents; i++) {
         if (tree_call_has(call, dependents[i]) &&
-            (file == NULL || file[0] == '\0')) {
+            (file == nullptr || file[0] == '\0')) {
             errmsg_set(msg, "--%s needs a cursor file: give --cursor FILE",
                        dependents[i]);
             return -EINVAL;
@@ -103,7 +103,7 @@ static int check(struct tree_call *call, struct errmsg *msg)
     options->kinds =
         options->kinds != 0 ? options->kinds | 1u << FEED_GAP : ~0u;
     if (options->keep_s == 0) {
-        options->keep_s = file != NULL ? KEEP_S_DEFAULT : KEEP_S_MIN;
+        options->keep_s = file != nullptr ? KEEP_S_DEFAULT : KEEP_S_MIN;
     }
     return 0;
 }

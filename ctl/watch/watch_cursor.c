@@ -74,8 +74,9 @@ static int load(struct watch_cursor *cursor, struct errmsg *msg)
         return errno == ENOENT ? 0 : fail(cursor, "read", -errno, msg);
     }
     cursor->line = calloc(1, FILE_SIZE_MAX + 1);
-    size = cursor->line != NULL ? fd_read_all(fd, cursor->line, FILE_SIZE_MAX)
-                                : -ENOMEM;
+    size = cursor->line != nullptr
+               ? fd_read_all(fd, cursor->line, FILE_SIZE_MAX)
+               : -ENOMEM;
     (void)close(fd);
     return size < 0 ? fail(cursor, "read", (int)size, msg) : parse(cursor, msg);
 }
@@ -97,7 +98,7 @@ int watch_cursor_open(const char *path,
 
 void watch_cursor_close(struct watch_cursor *cursor)
 {
-    if (cursor->path != NULL && cursor->lock >= 0) {
+    if (cursor->path != nullptr && cursor->lock >= 0) {
         (void)close(cursor->lock);
     }
     free(cursor->line);
@@ -110,7 +111,7 @@ char *watch_cursor_format(bool is_of_file, uint64_t root, const char *position)
     return asprintf(&line, "%c%" PRIu64 ".%s", is_of_file ? 'f' : 'd', root,
                     position) >= 0
                ? line
-               : NULL;
+               : nullptr;
 }
 
 int watch_cursor_store(struct watch_cursor *cursor,

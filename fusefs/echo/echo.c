@@ -63,7 +63,7 @@ int echo_new(struct ops_context *ops, bool is_enabled, struct echo **ret_echo)
     struct echo *echo = calloc(1, sizeof *echo);
     struct echo_tree *tree;
 
-    if (echo == NULL) {
+    if (echo == nullptr) {
         return -ENOMEM;
     }
     if (is_enabled && echo_listings_init(&echo->changes.listings, ops) != 0) {
@@ -98,7 +98,7 @@ Gabion__SavedEcho *echo_save(struct echo *echo, struct arena *arena)
 {
     Gabion__SavedEcho *saved = SAVED_NEW(arena, saved_echo);
 
-    if (echo->cursor != NULL) {
+    if (echo->cursor != nullptr) {
         saved->cursor = echo->cursor;
     }
     saved->pid = (uint32_t)echo->changes.tree.process.pid;
@@ -132,7 +132,7 @@ void echo_load(struct echo *echo, const Gabion__SavedEcho *saved)
 {
     struct echo_changes *changes = &echo->changes;
 
-    if (saved == NULL || (!echo->is_enabled && saved->pid == 0)) {
+    if (saved == nullptr || (!echo->is_enabled && saved->pid == 0)) {
         return;
     }
     if (saved->started != 0) { /* otherwise it has made no call */
@@ -142,7 +142,8 @@ void echo_load(struct echo *echo, const Gabion__SavedEcho *saved)
     }
     if (echo->is_enabled && saved->cursor[0] != '\0') {
         echo->cursor = strdup(saved->cursor);
-        echo->rescan.wanted.is_all = saved->must_rescan || echo->cursor == NULL;
+        echo->rescan.wanted.is_all =
+            saved->must_rescan || echo->cursor == nullptr;
         changes->n_postponed = MIN(saved->n_arrival, ECHO_POSTPONED_MAX);
     }
     for (size_t i = 0; i < changes->n_postponed; i++) {
@@ -173,7 +174,7 @@ void echo_yield(struct echo *echo)
     do {
         echo->yields_until_ms = clock_mono_ms() + YIELD_MS;
     } while (echo->is_holding && clock_mono_ms() < deadline_ms &&
-             poll(NULL, 0, 1) <= 0);
+             poll(nullptr, 0, 1) <= 0);
 }
 
 static void let_go(struct echo *echo)
@@ -409,7 +410,7 @@ static int catch_up(struct echo *echo)
         const struct echo_change *waiting =
             echo_backlog_find_due(&echo->backlog, &echo->changes.listings);
 
-        if (due == NULL && waiting == NULL &&
+        if (due == nullptr && waiting == nullptr &&
             !echo_rescan_is_due(&echo->rescan)) {
             break;
         }
@@ -417,12 +418,12 @@ static int catch_up(struct echo *echo)
             return -EAGAIN;
         }
         ops_set_deadline(clock_mono_ms() + QUERY_MS);
-        if (due != NULL) {
+        if (due != nullptr) {
             uint64_t parent = due->parent;
 
             note_result(echo, parent,
                         echo_change_raise_due(&echo->changes, *due));
-        } else if (waiting != NULL) {
+        } else if (waiting != nullptr) {
             (void)raise_waiting(echo, waiting);
         } else {
             echo_rescan_step(&echo->rescan, &echo->changes);
@@ -439,8 +440,8 @@ static bool is_wanted(void *context, uint64_t parent, uint64_t ino)
 {
     struct echo *echo = context;
 
-    return fs_known_get(echo->ops->client, parent, NULL) ||
-           fs_known_get(echo->ops->client, ino, NULL) ||
+    return fs_known_get(echo->ops->client, parent, nullptr) ||
+           fs_known_get(echo->ops->client, ino, nullptr) ||
            echo_backlog_has(&echo->backlog, parent) ||
            echo_listing_of(&echo->changes.listings, parent) !=
                ECHO_LISTING_NONE;
@@ -474,7 +475,7 @@ static void take_cursor(struct echo *echo, const struct feed *feed)
     char *cursor = feed_cursor(feed);
 
     assert(echo->pending.events == 0); /* the cursor is past that change */
-    if (cursor != NULL) {
+    if (cursor != nullptr) {
         free(echo->cursor);
         echo->cursor = cursor;
     }
@@ -491,14 +492,14 @@ static int ignore_event(void *context, const struct feed_event *event)
 
 int echo_listen(struct echo *echo, struct errmsg *msg)
 {
-    struct feed *feed = NULL;
+    struct feed *feed = nullptr;
     int rc = echo->is_enabled ? open_feed(echo, &feed, msg) : 0;
 
-    if (feed == NULL) {
+    if (feed == nullptr) {
         return rc;
     }
     while (rc == 0 && !feed_is_started(feed)) {
-        rc = feed_read(feed, clock_mono_ms() + BUSY_MS, ignore_event, NULL);
+        rc = feed_read(feed, clock_mono_ms() + BUSY_MS, ignore_event, nullptr);
     }
     if (rc == 0) {
         take_cursor(echo, feed);
@@ -550,34 +551,34 @@ static void finish_backlog(struct echo *echo)
 static void *run(void *context)
 {
     struct echo *echo = context;
-    struct feed *feed = NULL;
+    struct feed *feed = nullptr;
     struct errmsg msg;
 
     (void)pthread_setname_np(pthread_self(), "inotify");
     (void)start_process(echo);
     while (!echo->is_stopping) {
-        int rc =
-            feed != NULL ? read_feed(echo, feed) : open_feed(echo, &feed, &msg);
+        int rc = feed != nullptr ? read_feed(echo, feed)
+                                 : open_feed(echo, &feed, &msg);
 
-        if (rc == -EINVAL && feed == NULL) {
+        if (rc == -EINVAL && feed == nullptr) {
             free(echo->cursor);
-            echo->cursor = NULL;
+            echo->cursor = nullptr;
             echo->rescan.wanted.is_all = true;
         }
-        echo_gate_set_running(rc == 0 ? echo->ops->client : NULL);
+        echo_gate_set_running(rc == 0 ? echo->ops->client : nullptr);
         if (rc != 0 && rc != -EAGAIN) {
             warn(echo, "is suspended", err_text(rc));
         }
         if (rc != 0 && !echo->is_stopping) {
-            (void)poll(NULL, 0, IDLE_MS);
+            (void)poll(nullptr, 0, IDLE_MS);
         }
     }
-    echo_gate_set_running(NULL);
+    echo_gate_set_running(nullptr);
     finish_backlog(echo);
     (void)echo_process_end(&echo->changes.tree.process);
     let_go(echo);
     feed_close(feed);
-    return NULL;
+    return nullptr;
 }
 
 /* --------------------------------------------------------------------- life */
@@ -596,7 +597,7 @@ void echo_start(struct echo *echo, const struct mountpoint_line *mount)
     if (!echo_tree_is_mounted(tree)) {
         warn(echo, "is suspended", "the mount is not in /proc/self/mountinfo");
     }
-    rc = -pthread_create(&echo->thread, NULL, run, echo);
+    rc = -pthread_create(&echo->thread, nullptr, run, echo);
     echo->has_thread = rc == 0;
     if (rc != 0) {
         warn(echo, "cannot start", err_text(rc));
@@ -608,7 +609,7 @@ static void end_thread(struct echo *echo, int64_t patience_ms)
     if (echo->has_thread) {
         echo->changes.tree.process.deadline_ms = clock_mono_ms() + patience_ms;
         echo->is_stopping = true;
-        (void)pthread_join(echo->thread, NULL);
+        (void)pthread_join(echo->thread, nullptr);
         echo->has_thread = false;
     }
 }
@@ -621,7 +622,7 @@ static bool await_process(struct echo *echo, int64_t patience_ms)
         if (clock_mono_ms() >= deadline_ms) {
             return false;
         }
-        (void)poll(NULL, 0, 1);
+        (void)poll(nullptr, 0, 1);
     }
     return true;
 }
@@ -635,7 +636,7 @@ int echo_stop(struct echo *echo)
 /* A process that waits for a reply ends when the device is closed. */
 void echo_free(struct echo *echo)
 {
-    if (echo != NULL) {
+    if (echo != nullptr) {
         end_thread(echo, 0);
         (void)await_process(echo, IDLE_MS);
         echo_backlog_close(&echo->backlog);

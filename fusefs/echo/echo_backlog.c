@@ -40,7 +40,7 @@ static struct mark *find(const struct echo_backlog *backlog, uint64_t ino)
             return mark;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static void unmark(struct echo_backlog *backlog, struct mark *mark)
@@ -53,7 +53,7 @@ static void unmark(struct echo_backlog *backlog, struct mark *mark)
 
 bool echo_backlog_has(const struct echo_backlog *backlog, uint64_t ino)
 {
-    return find(backlog, ino) != NULL;
+    return find(backlog, ino) != nullptr;
 }
 
 bool echo_backlog_precedes(const struct echo_backlog *backlog,
@@ -74,15 +74,15 @@ static struct echo_waiting *copy(struct echo_change change)
     size_t size = 0;
 
     for (size_t i = 0; i < N_TEXTS; i++) {
-        sizes[i] = *texts[i] != NULL ? strlen(*texts[i]) + 1 : 0;
+        sizes[i] = *texts[i] != nullptr ? strlen(*texts[i]) + 1 : 0;
         size += sizes[i];
     }
     waiting = calloc(1, sizeof *waiting + size);
-    if (waiting == NULL) {
-        return NULL;
+    if (waiting == nullptr) {
+        return nullptr;
     }
     for (size_t i = 0; i < N_TEXTS; i++) {
-        if (*texts[i] != NULL) {
+        if (*texts[i] != nullptr) {
             size -= sizes[i];
             *texts[i] = memcpy(waiting->texts + size, *texts[i], sizes[i]);
         }
@@ -108,7 +108,7 @@ static struct echo_waiting **find_head(struct echo_backlog *backlog,
 {
     struct echo_waiting **at = &backlog->heads;
 
-    while (*at != NULL && &(*at)->change != change) {
+    while (*at != nullptr && &(*at)->change != change) {
         at = &(*at)->next;
     }
     return at;
@@ -124,7 +124,7 @@ int echo_backlog_add(struct echo_backlog *backlog,
                                      concerns_parent ? change->at.parent : 0 };
     struct echo_waiting *waiting = copy(*change);
 
-    if (waiting == NULL) {
+    if (waiting == nullptr) {
         return -ENOMEM;
     }
     if (backlog->deadline_ms == 0 &&
@@ -136,7 +136,7 @@ int echo_backlog_add(struct echo_backlog *backlog,
     for (size_t i = 0; i < N_MARKS; i++) {
         struct mark *last = find(backlog, inos[i]);
 
-        if (last != NULL) {
+        if (last != nullptr) {
             unmark(backlog, last);
             last->successor = waiting;
             waiting->n_predecessors++;
@@ -150,7 +150,7 @@ int echo_backlog_add(struct echo_backlog *backlog,
         }
     }
     if (waiting->n_predecessors == 0) {
-        insert_head(find_head(backlog, NULL), waiting);
+        insert_head(find_head(backlog, nullptr), waiting);
     }
     backlog->n++;
     return 0;
@@ -162,7 +162,7 @@ const struct echo_change *echo_backlog_find_due(
 {
     int64_t now_ms = clock_mono_ms();
 
-    for (const struct echo_waiting *head = backlog->heads; head != NULL;
+    for (const struct echo_waiting *head = backlog->heads; head != nullptr;
          head = head->next) {
         if (echo_listing_of(listings, head->change.at.parent) <
                 ECHO_LISTING_EXPECTED ||
@@ -170,12 +170,12 @@ const struct echo_change *echo_backlog_find_due(
             return &head->change;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 const struct echo_change *echo_backlog_first(const struct echo_backlog *backlog)
 {
-    assert(backlog->heads != NULL);
+    assert(backlog->heads != nullptr);
     return &backlog->heads->change;
 }
 
@@ -185,19 +185,19 @@ void echo_backlog_remove(struct echo_backlog *backlog,
     struct echo_waiting **at = find_head(backlog, change);
     struct echo_waiting *head = *at;
 
-    assert(head != NULL && head->n_predecessors == 0);
+    assert(head != nullptr && head->n_predecessors == 0);
     *at = head->next;
     for (size_t i = N_MARKS; i-- > 0;) {
         struct echo_waiting *successor = head->marks[i].successor;
 
         unmark(backlog, &head->marks[i]);
-        if (successor != NULL && --successor->n_predecessors == 0) {
+        if (successor != nullptr && --successor->n_predecessors == 0) {
             insert_head(at, successor);
         }
     }
     free(head);
     if (--backlog->n == 0) {
-        assert(backlog->heads == NULL && backlog->inos.n_entries == 0);
+        assert(backlog->heads == nullptr && backlog->inos.n_entries == 0);
         backlog->deadline_ms = 0;
     }
 }

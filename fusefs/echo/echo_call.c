@@ -138,7 +138,7 @@ static int attach(struct caller *caller, struct echo_call *call)
     if (makedev(root.stx_dev_major, root.stx_dev_minor) != call->device) {
         return set_slot(caller, 0, -EXDEV);
     }
-    (void)getxattr(path_of(caller->fds[0]).text, ECHO_XATTR, NULL, 0);
+    (void)getxattr(path_of(caller->fds[0]).text, ECHO_XATTR, nullptr, 0);
     return copy >= 0;
 }
 
@@ -150,7 +150,7 @@ static int shrink(int root)
 
     if (context >= 0) {
         rc = checked(syscall(SYS_fsconfig, context, FSCONFIG_CMD_RECONFIGURE,
-                             NULL, NULL, 0));
+                             nullptr, nullptr, 0));
         (void)close(context);
     }
     return rc;
@@ -261,7 +261,7 @@ static int make_call(struct caller *caller, struct echo_call *call)
 
 static bool is_one_name(const char *name)
 {
-    return strchr(name, '/') == NULL && strcmp(name, "..") != 0;
+    return strchr(name, '/') == nullptr && strcmp(name, "..") != 0;
 }
 
 [[noreturn]] void echo_call_run(void)

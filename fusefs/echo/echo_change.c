@@ -45,7 +45,7 @@ static bool try_pause(struct echo_changes *changes, int64_t duration_ms)
         return false;
     }
     changes->paused_until_ms = until_ms;
-    (void)poll(NULL, 0, (int)duration_ms);
+    (void)poll(nullptr, 0, (int)duration_ms);
     return true;
 }
 
@@ -68,10 +68,10 @@ bool echo_change_is_wanted(struct echo_changes *changes,
 {
     struct client *client = changes->tree.client;
 
-    return fs_known_get(client, change->at.parent, NULL) ||
-           fs_known_get(client, change->from.parent, NULL) ||
-           fs_known_get(client, change->ino, NULL) ||
-           fs_known_get(client, change->replaced, NULL);
+    return fs_known_get(client, change->at.parent, nullptr) ||
+           fs_known_get(client, change->from.parent, nullptr) ||
+           fs_known_get(client, change->ino, nullptr) ||
+           fs_known_get(client, change->replaced, nullptr);
 }
 
 /* --------------------------------------------------------------- postponing */
@@ -131,7 +131,7 @@ const struct echo_arrival *echo_change_find_due(struct echo_changes *changes)
             backoff_next(arrival->pause_ms, POSTPONE_MS_MIN, POSTPONE_MS_MAX);
         arrival->due_ms = now_ms + arrival->pause_ms;
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Unused entries below a directory keep its own. Returns whether it is gone. */
@@ -178,7 +178,7 @@ int echo_change_raise_due(struct echo_changes *changes,
                                         .type = arrival.type,
                                         .ino = arrival.ino,
                                         .at = { arrival.parent, arrival.name,
-                                                NULL } };
+                                                nullptr } };
     uint64_t present;
     int rc = fs_known_resolve(changes->tree.client, arrival.parent,
                               arrival.name, &present);
@@ -214,8 +214,8 @@ static int open_hidden(struct echo_tree *tree,
                        int kept,
                        struct site *ret_site)
 {
-    return open_site(tree, &(struct feed_name){ ECHO_HIDDEN, name, NULL }, kept,
-                     ret_site);
+    return open_site(tree, &(struct feed_name){ ECHO_HIDDEN, name, nullptr },
+                     kept, ret_site);
 }
 
 static uint64_t occupant_of(const struct echo_tree *tree,
@@ -387,7 +387,7 @@ static int raise_content(struct echo_changes *changes,
     struct site site;
     int rc = open_site(tree, &change->at, 0, &site);
 
-    if (is_directory && fs_known_get(tree->client, change->ino, NULL)) {
+    if (is_directory && fs_known_get(tree->client, change->ino, nullptr)) {
         rc = echo_tree_reach(tree, change->ino, change->at.path, 0);
         return rc < 0 ? rc
                       : echo_tree_call(tree, ECHO_TOUCH, rc,
@@ -471,7 +471,7 @@ static int prepare_edit(struct echo_changes *changes,
         return rc;
     }
     if (edit->has_from && change->at.parent != 0 &&
-        !fs_known_get(tree->client, change->at.parent, NULL) &&
+        !fs_known_get(tree->client, change->at.parent, nullptr) &&
         !echo_tree_evict(tree, change->ino)) {
         echo_tree_visit(tree, change->at.path); /* its entry is to follow it */
     }
@@ -541,7 +541,7 @@ static int make_edit(struct echo_tree *tree,
                               from.slot, from.name, 0);
     }
     if ((change->events & ECHO_CLOSE) != 0 &&
-        !fs_known_get(tree->client, change->ino, NULL)) {
+        !fs_known_get(tree->client, change->ino, nullptr)) {
         edit->raised = change->events & ECHO_CONTENT;
     }
     return echo_tree_call(tree, is_directory ? ECHO_MKDIR : ECHO_CREATE,
@@ -558,7 +558,7 @@ static bool retries(struct echo_tree *tree, int rc, unsigned *n_failures)
         return false;
     }
     echo_tree_release(tree);
-    (void)poll(NULL, 0, (1 << *n_failures) / 4);
+    (void)poll(nullptr, 0, (1 << *n_failures) / 4);
     return true;
 }
 
@@ -633,7 +633,7 @@ static int drop_overtaken(const struct echo_changes *changes,
     if ((change->events & ECHO_LEAVE) == 0 &&
         fs_known_get(changes->tree.client, change->ino, known) &&
         known->has_name) {
-        change->at = (struct feed_name){ known->parent, known->name, NULL };
+        change->at = (struct feed_name){ known->parent, known->name, nullptr };
     }
     return 0;
 }

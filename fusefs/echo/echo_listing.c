@@ -29,7 +29,7 @@ int echo_listings_init(struct echo_listings *listings,
 {
     listings->ops = ops;
     listings->newcomers = calloc(ECHO_NEW_MAX, sizeof *listings->newcomers);
-    return listings->newcomers != NULL ? 0 : -ENOMEM;
+    return listings->newcomers != nullptr ? 0 : -ENOMEM;
 }
 
 void echo_listings_close(struct echo_listings *listings)
@@ -48,7 +48,7 @@ static const struct echo_newcomer *find_last_listed(
     return ino != 0 && last->ino == ino &&
                    clock_mono_ms() < *ret_ms + ECHO_NEW_MS
                ? last
-               : NULL;
+               : nullptr;
 }
 
 void echo_listing_expect(struct echo_listings *listings,
@@ -62,7 +62,7 @@ void echo_listing_expect(struct echo_listings *listings,
         .ino = directory,
         .parent = parent,
         .is_expected = echo_reply_lister(parent) != 0 ||
-                       (last != NULL && last->parent == parent),
+                       (last != nullptr && last->parent == parent),
         .raised_ms = clock_mono_ms(),
         .until_ms = clock_mono_ms() + ECHO_NEW_MS,
     };
@@ -92,7 +92,7 @@ static bool is_queued(const struct echo_listings *listings,
     int64_t listed_ms;
     const struct echo_newcomer *last = find_last_listed(listings, &listed_ms);
 
-    if (last == NULL || last->raised_ms > newcomer->raised_ms ||
+    if (last == nullptr || last->raised_ms > newcomer->raised_ms ||
         (!newcomer->is_expected && last->parent != newcomer->parent)) {
         return false;
     }

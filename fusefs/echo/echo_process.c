@@ -69,7 +69,7 @@ bool echo_process_end(struct echo_process *process)
     }
     echo_reply_set_caller(0, 0);
     if (process->is_child) {
-        (void)waitpid(process->pid, NULL, 0);
+        (void)waitpid(process->pid, nullptr, 0);
     }
     process->is_child = false;
     process->pid = 0;
@@ -109,7 +109,7 @@ int echo_process_call(struct echo_process *process,
     if (!process->is_usable) {
         return -EPIPE;
     }
-    for (size_t i = 0; i < 2 && script->names[i].name != NULL; i++) {
+    for (size_t i = 0; i < 2 && script->names[i].name != nullptr; i++) {
         (void)snprintf(call->names[i], sizeof call->names[i], "%s",
                        script->names[i].name);
     }

@@ -46,7 +46,7 @@ void echo_rescan_add(struct echo_rescan *rescan, uint64_t directory)
 
 bool echo_rescan_is_pending(const struct echo_rescan *rescan)
 {
-    return rescan->inos != NULL || rescan->wanted.is_all ||
+    return rescan->inos != nullptr || rescan->wanted.is_all ||
            rescan->wanted.n > 0;
 }
 
@@ -58,7 +58,7 @@ bool echo_rescan_is_due(const struct echo_rescan *rescan)
 void echo_rescan_close(struct echo_rescan *rescan)
 {
     free(rescan->inos);
-    rescan->inos = NULL;
+    rescan->inos = nullptr;
 }
 
 static bool is_transient(int rc)
@@ -87,8 +87,8 @@ static int check_name(struct echo_changes *changes,
     if (present != ino) {
         change.events = ECHO_LEAVE;
         change.from = (struct feed_name){ known->has_name ? known->parent : 0,
-                                          known->name, NULL };
-    } else if (!fs_known_get(client, known->parent, NULL)) {
+                                          known->name, nullptr };
+    } else if (!fs_known_get(client, known->parent, nullptr)) {
         change.events = content_events(change.type);
     }
     return rc != 0 ? rc : echo_change_raise(changes, &change);
@@ -120,7 +120,7 @@ static int report_entry(struct echo_changes *changes,
     struct client *client = changes->tree.client;
     struct echo_change change = { .events = content_events(type),
                                   .type = type,
-                                  .at = { directory, name, NULL } };
+                                  .at = { directory, name, nullptr } };
     int rc = fs_known_resolve(client, directory, name, &change.ino);
 
     if (fs_known_at(client, directory, name) != change.ino) {
@@ -139,7 +139,7 @@ static int report_page(struct echo_changes *changes,
                                         .type = S_IFDIR,
                                         .ino = directory };
     struct page page = { .offset = *offset };
-    struct fs_dir *dir = NULL;
+    struct fs_dir *dir = nullptr;
     int rc = *offset == 0 ? echo_change_raise(changes, &itself) : 0;
 
     rc = rc != 0 ? rc : fs_opendir(changes->tree.client, directory, &dir);
@@ -180,7 +180,7 @@ void echo_rescan_step(struct echo_rescan *rescan, struct echo_changes *changes)
 {
     int rc = -EAGAIN;
 
-    if (rescan->inos == NULL) {
+    if (rescan->inos == nullptr) {
         if (fs_known_list(changes->tree.client, &rescan->inos,
                           &rescan->n_inos) == 0) {
             rescan->scope = rescan->wanted;

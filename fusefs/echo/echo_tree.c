@@ -111,11 +111,11 @@ int echo_tree_call(struct echo_tree *tree,
 /* The last "." confirms to the client that a directory has been moved. */
 void echo_tree_visit(struct echo_tree *tree, const char *path)
 {
-    const char *end = path != NULL ? strrchr(path, '/') : NULL;
+    const char *end = path != nullptr ? strrchr(path, '/') : nullptr;
     struct echo_call call = { .verb = ECHO_VISIT };
 
-    if (end != NULL && snprintf(call.path, sizeof call.path, "%.*s/.",
-                                (int)(end - path), path) < PATH_MAX) {
+    if (end != nullptr && snprintf(call.path, sizeof call.path, "%.*s/.",
+                                   (int)(end - path), path) < PATH_MAX) {
         (void)echo_process_call(&tree->process, &call,
                                 &(struct echo_script){ .is_visit = true });
     }
@@ -158,7 +158,7 @@ bool echo_tree_is_nameless(struct echo_tree *tree,
                            const struct fs_known *known)
 {
     return !known->is_open && known->parent != 0 &&
-           !fs_known_get(tree->client, known->parent, NULL) &&
+           !fs_known_get(tree->client, known->parent, nullptr) &&
            echo_tree_is_removed(tree, ino);
 }
 
@@ -267,9 +267,9 @@ int echo_tree_reach(struct echo_tree *tree,
                                            .name = known.name,
                                            .ino = ino },
                        kept);
-        } else if (path != NULL) {
+        } else if (path != nullptr) {
             echo_tree_visit(tree, path);
-            path = NULL;
+            path = nullptr;
         } else if (echo_tree_is_nameless(tree, ino, &known)) {
             rc = enter_in_hidden(tree, ino, &known, kept);
         } else if (n_searches++ < SEARCHES_MAX) {

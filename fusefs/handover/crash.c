@@ -36,15 +36,15 @@ static struct {
 /* A signal from another process says nothing about this one's state. */
 static void count_fault(int number, siginfo_t *info, void *context)
 {
-    struct ledger *ledger = atomic_exchange(&faults.ledger, NULL);
+    struct ledger *ledger = atomic_exchange(&faults.ledger, nullptr);
 
     (void)context;
-    if (ledger != NULL && (info->si_code > 0 || info->si_pid == getpid())) {
+    if (ledger != nullptr && (info->si_code > 0 || info->si_pid == getpid())) {
         bool is_series = clock_boot_ms() < faults.series_until_ms;
 
         ledger_set_faults(ledger, is_series ? ledger_n_faults(ledger) + 1 : 1);
     }
-    (void)sigaction(number, &faults.earlier[number], NULL);
+    (void)sigaction(number, &faults.earlier[number], nullptr);
     if (info->si_code <= 0) { /* otherwise the instruction faults again */
         (void)raise(number);
     }
@@ -56,7 +56,7 @@ void crash_count_faults(struct ledger *ledger)
                                       .sa_flags = SA_SIGINFO };
 
     faults.ledger = ledger;
-    if (ledger == NULL || faults.series_until_ms != 0) {
+    if (ledger == nullptr || faults.series_until_ms != 0) {
         return;
     }
     faults.series_until_ms = clock_boot_ms() + FAULT_SERIES_MS;
@@ -155,7 +155,7 @@ static bool is_repeated(const Gabion__SavedMount *saved, uint64_t call)
 {
     return saved->n_request > 0 &&
            bsearch(&call, saved->request, saved->n_request,
-                   sizeof *saved->request, compare_request) != NULL;
+                   sizeof *saved->request, compare_request) != nullptr;
 }
 
 /* Record the requests that the kernel had just passed to the process. */
@@ -163,7 +163,7 @@ static void take_buffers(const struct mount *mount)
 {
     struct ledger_buffer *buffer;
 
-    while ((buffer = ledger_inherit_buffer(mount->ledger)) != NULL) {
+    while ((buffer = ledger_inherit_buffer(mount->ledger)) != nullptr) {
         const struct fuse_in_header *header = (void *)buffer->bytes;
 
         if (header->len >= sizeof *header && header->len <= buffer->capacity &&
@@ -194,10 +194,10 @@ void crash_refuse_requests(struct mount *mount, int64_t duration_ms)
     struct fuse_in_header *header = malloc(size);
     int64_t end_ms = clock_mono_ms() + duration_ms;
 
-    assert(mount->saved->damage != NULL); /* H7 */
+    assert(mount->saved->damage != nullptr); /* H7 */
     fail_requests(mount, -ENOTCONN);
     (void)fcntl(device.fd, F_SETFL, O_NONBLOCK);
-    while (header != NULL && duration_ms > 0 &&
+    while (header != nullptr && duration_ms > 0 &&
            poll(&device, 1, (int)duration_ms) > 0 && device.revents == POLLIN) {
         if (intake_receive(mount->ledger, device.fd, header, size) > 0) {
             fail_request(mount, header, -ENOTCONN);
@@ -207,7 +207,7 @@ void crash_refuse_requests(struct mount *mount, int64_t duration_ms)
     free(header);
     mount->has_refused = true;
     crash_stop_if_unmounted(mount);
-    (void)poll(NULL, 0, (int)MAX(end_ms - clock_mono_ms(), 0));
+    (void)poll(nullptr, 0, (int)MAX(end_ms - clock_mono_ms(), 0));
 }
 
 /* --------------------------------------------------------------- the ledger */
@@ -221,7 +221,7 @@ static int give_up_changes(struct mount *mount, const char *reason)
     saved->damage = SAVED_NEW(&mount->inherited, saved_damage);
     saved->damage->reason = arena_strdup(&mount->inherited, reason);
     fs_drop_changes(&mount->inherited, saved);
-    mount->ledger = NULL; /* nothing is erased in it */
+    mount->ledger = nullptr; /* nothing is erased in it */
     if (channel_resend(device_of(mount)) != 0) {
         fail_requests(mount, -EIO);
         mount->ops.has_unknown_requests = true;
@@ -242,11 +242,11 @@ int crash_open_ledger(struct mount *mount)
     if (rc != 0) {
         return rc;
     }
-    if (ledger_damage(mount->ledger) == NULL) {
+    if (ledger_damage(mount->ledger) == nullptr) {
         take_buffers(mount);
     }
     mount->saved = ledger_read(mount->ledger, &mount->inherited);
-    if (ledger_damage(mount->ledger) != NULL) {
+    if (ledger_damage(mount->ledger) != nullptr) {
         return give_up_changes(
             mount, arena_printf(&mount->inherited,
                                 "the memory with its unsaved changes is "

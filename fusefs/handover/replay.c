@@ -28,7 +28,7 @@ int replay_start(const struct options *options,
         REPLAY_NAME,
         [ARGUMENT_JOURNAL] = path,
         [ARGUMENT_SOURCE] = options->source,
-        [ARGUMENT_IDENTITY] = identity != NULL ? identity : "",
+        [ARGUMENT_IDENTITY] = identity != nullptr ? identity : "",
     };
 
     return spawn_start(&(struct spawn){ argv, "/proc/self/exe",
@@ -50,12 +50,12 @@ static int connect_client(char **argv,
     static struct options options TRANSIENT; /* the client borrows from it */
     char list[] = "-oconf=/dev/null,soft,timeout=30s,cache_size=64M,noatime";
     char *words[] = { argv[0], argv[ARGUMENT_SOURCE], argv[ARGUMENT_JOURNAL],
-                      list, NULL };
+                      list, nullptr };
     int rc = options_parse(&options, 4, words, msg);
     struct client_config config = options_client_config(&options);
 
     config.identity =
-        *argv[ARGUMENT_IDENTITY] != '\0' ? argv[ARGUMENT_IDENTITY] : NULL;
+        *argv[ARGUMENT_IDENTITY] != '\0' ? argv[ARGUMENT_IDENTITY] : nullptr;
     config.ledger = ledger;
     return rc != 0 ? rc : fs_connect(&config, is_interrupted, ret_client, msg);
 }
@@ -73,8 +73,8 @@ static int claim(const char *path, struct ledger **ret_ledger)
 
 static int replay(char **argv, struct errmsg *msg)
 {
-    struct ledger *ledger = NULL;
-    struct client *client = NULL;
+    struct ledger *ledger = nullptr;
+    struct client *client = nullptr;
     int rc = claim(argv[ARGUMENT_JOURNAL], &ledger);
 
     if (rc != 0) {
@@ -102,7 +102,7 @@ static int replay(char **argv, struct errmsg *msg)
 
     (void)pthread_setname_np(pthread_self(), REPLAY_NAME);
     (void)sigemptyset(&none);
-    (void)pthread_sigmask(SIG_SETMASK, &none, NULL);
+    (void)pthread_sigmask(SIG_SETMASK, &none, nullptr);
     log_set_level(LOG_ERROR);
     if (argc == N_ARGUMENTS) {
         rc = replay(argv, &msg);

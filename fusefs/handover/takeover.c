@@ -44,7 +44,7 @@ int takeover_prepare(struct mount *mount)
     if (rc == 0 && succession->fds[SUCCESSION_LEDGER] < 0) {
         rc = succession_new_file(succession, SUCCESSION_LEDGER);
     }
-    if (rc == 0 && mount->ledger == NULL) {
+    if (rc == 0 && mount->ledger == nullptr) {
         rc = ledger_create(succession->fds[SUCCESSION_LEDGER], &mount->ledger);
     }
     if (rc == 0) {
@@ -79,15 +79,15 @@ void takeover_configure(struct mount *mount, struct client_config *config)
     config->cluster = origin->cluster;
     config->root = origin->root;
     config->legacy_inode_numbers = origin->legacy_inode_numbers;
-    if (saved == NULL) {
+    if (saved == nullptr) {
         return;
     }
-    if (saved->nodes != NULL) {
+    if (saved->nodes != nullptr) {
         add_seeds(saved->nodes, &mount->succession->arena, config);
     }
     config->predecessor = saved;
-    config->session = saved->session != NULL ? saved->session->number : 0;
-    config->read_only = config->read_only || saved->damage != NULL;
+    config->session = saved->session != nullptr ? saved->session->number : 0;
+    config->read_only = config->read_only || saved->damage != nullptr;
     /* client.conf may have gained `sync`, with which leases could not even be
      * returned. That then acts as `dirsync` until the next handover. */
     if (config->sync_data && saved->n_lease + saved->n_op > 0) {
@@ -209,7 +209,7 @@ static void take_from_peer(struct mount *mount, struct errmsg *msg)
     saved =
         succession_read(succession->fds[SUCCESSION_STATE],
                         &gabion__saved_mount__descriptor, &mount->inherited);
-    if (saved != NULL && saved->upgrade != NULL &&
+    if (saved != nullptr && saved->upgrade != nullptr &&
         strverscmp(saved->upgrade->version, LEVEL_FLOOR_RELEASE) < 0) {
         errmsg_set(msg,
                    "a mount of release %s cannot be upgraded in place: unmount "
@@ -218,7 +218,8 @@ static void take_from_peer(struct mount *mount, struct errmsg *msg)
         give_up(mount, msg);
     }
     errmsg_set(msg, "the new program cannot read the state of the old one");
-    if (saved == NULL || saved->session == NULL || saved->upgrade == NULL ||
+    if (saved == nullptr || saved->session == nullptr ||
+        saved->upgrade == nullptr ||
         ops_load(&mount->ops, saved, &mount->inherited, msg) != 0) {
         give_up(mount, msg);
     }
@@ -277,7 +278,7 @@ static void take_from_crashed(struct mount *mount, struct errmsg *msg)
     }
     crash_prepare_load(mount);
     echo_load(mount->echo, saved->echo);
-    if (saved->session != NULL) {
+    if (saved->session != nullptr) {
         fs_stand_by(client);
     }
     errmsg_set(msg, "cannot notify the parent process");
@@ -314,7 +315,7 @@ int takeover_run(struct mount *mount, struct errmsg *msg)
                   "reason=\"%s\"",
                   mount->mountpoint, mount->ops.damage.text);
     }
-    mount->saved = NULL;
+    mount->saved = nullptr;
     arena_close(&mount->inherited);
     return 0;
 }

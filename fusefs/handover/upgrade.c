@@ -117,8 +117,8 @@ static int change_origin(struct upgrade *upgrade, pid_t caller, int changes_fd)
     Gabion__MountOrigin origin = *next->origin;
     struct arena arena = { 0 };
     const char *changes = changes_read(caller, changes_fd, &arena);
-    int rc =
-        changes != NULL ? succession_new_file(next, SUCCESSION_ORIGIN) : -EPERM;
+    int rc = changes != nullptr ? succession_new_file(next, SUCCESSION_ORIGIN)
+                                : -EPERM;
 
     if (rc == 0) {
         origin.changed_options =
@@ -188,10 +188,10 @@ static int try_pause(struct upgrade *upgrade, int64_t quiet_ms)
         if (rc != -EAGAIN) {
             return rc;
         }
-        (void)poll(NULL, 0, 1);
+        (void)poll(nullptr, 0, 1);
     }
     intake_resume(channel->intake);
-    (void)poll(NULL, 0, quiet_ms < QUIET_MS_MAX ? SERVE_MS : QUIET_MS_MAX);
+    (void)poll(nullptr, 0, quiet_ms < QUIET_MS_MAX ? SERVE_MS : QUIET_MS_MAX);
     return -EAGAIN;
 }
 
@@ -216,7 +216,7 @@ static int pause_and_save(struct upgrade *upgrade)
             rc = try_pause(upgrade, quiet_ms);
             quiet_ms = backoff_next(quiet_ms, 0, QUIET_MS_MAX);
         } else {
-            (void)poll(NULL, 0, POLL_MS);
+            (void)poll(nullptr, 0, POLL_MS);
         }
     } while (rc == -EAGAIN && clock_mono_ms() < deadline_ms &&
              !is_cancelled(upgrade));
@@ -277,7 +277,7 @@ static void roll_back(struct upgrade *upgrade)
     if (upgrade->pid > 0) {
         (void)kill(-upgrade->pid, SIGKILL);
         (void)kill(upgrade->pid, SIGKILL);
-        while (waitpid(upgrade->pid, NULL, 0) < 0 && errno == EINTR) {
+        while (waitpid(upgrade->pid, nullptr, 0) < 0 && errno == EINTR) {
         }
     }
     if (upgrade->socket >= 0) {

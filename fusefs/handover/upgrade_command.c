@@ -47,10 +47,10 @@ static bool upgrade(const char *path, bool is_named)
 static bool upgrade_named(const char *given)
 {
     struct mountpoint_line mount;
-    char *path = realpath(given, NULL);
+    char *path = realpath(given, nullptr);
     bool is_mount;
 
-    if (path == NULL) {
+    if (path == nullptr) {
         return complain(given, err_text(errno));
     }
     is_mount =
@@ -67,12 +67,12 @@ static const struct mountpoint_line *choose(const struct mountpoint_line *lines,
                                             size_t n,
                                             const struct mountpoint_line *like)
 {
-    const struct mountpoint_line *chosen = NULL;
+    const struct mountpoint_line *chosen = nullptr;
 
     for (size_t i = 0; i < n; i++) {
         if (mountpoint_is_same_filesystem(&lines[i], like) &&
-            (chosen == NULL || (strcmp(chosen->root, "/") != 0 &&
-                                strcmp(lines[i].root, "/") == 0)) &&
+            (chosen == nullptr || (strcmp(chosen->root, "/") != 0 &&
+                                   strcmp(lines[i].root, "/") == 0)) &&
             mountpoint_is_reachable(&lines[i])) {
             chosen = &lines[i];
         }
@@ -85,7 +85,7 @@ static bool upgrade_all(void)
 {
     struct mountpoint_line *lines;
     size_t n;
-    int rc = mountpoint_list(NULL, &lines, &n);
+    int rc = mountpoint_list(nullptr, &lines, &n);
     bool ok = rc == 0 || complain(MOUNTPOINT_TABLE, err_text(rc));
 
     for (size_t i = 0; rc == 0 && i < n; i++) {
@@ -100,9 +100,9 @@ static bool upgrade_all(void)
 
 int upgrade_command_run(char *const *paths)
 {
-    bool ok = *paths != NULL || upgrade_all();
+    bool ok = *paths != nullptr || upgrade_all();
 
-    for (; *paths != NULL; paths++) {
+    for (; *paths != nullptr; paths++) {
         ok = upgrade_named(*paths) && ok;
     }
     return ok ? EXIT_SUCCESS : DAEMON_EXIT_MOUNT;

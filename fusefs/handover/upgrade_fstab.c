@@ -27,11 +27,11 @@ static struct identity *load_identity(const struct options *options)
 {
     char *by_default = options_find_default_identity(options);
     const char *path =
-        by_default != NULL ? by_default : options->client.identity;
-    struct identity *identity = NULL;
+        by_default != nullptr ? by_default : options->client.identity;
+    struct identity *identity = nullptr;
 
-    if (path != NULL && identity_load(path, &identity, NULL) != 0) {
-        identity = NULL;
+    if (path != nullptr && identity_load(path, &identity, nullptr) != 0) {
+        identity = nullptr;
     }
     free(by_default);
     return identity;
@@ -46,12 +46,12 @@ static void add(struct fstab *fstab, struct mntent *entry, unsigned number)
                      entry->mnt_opts };
     struct fstab_line line = { .number = number,
                                .is_for_users =
-                                   hasmntopt(entry, "user") != NULL ||
-                                   hasmntopt(entry, "users") != NULL };
+                                   hasmntopt(entry, "user") != nullptr ||
+                                   hasmntopt(entry, "users") != nullptr };
     struct errmsg unused = { "" };
 
     if (options_parse(&line.options, 5, argv, &unused) != 0 ||
-        line.options.nosharecache || line.options.client.snapshot != NULL ||
+        line.options.nosharecache || line.options.client.snapshot != nullptr ||
         ARRAY_GROW(&fstab->lines, fstab->n_lines) != 0) {
         options_clear(&line.options);
         return;
@@ -63,20 +63,20 @@ static void add(struct fstab *fstab, struct mntent *entry, unsigned number)
 /* getmntent(3) does not count lines, so it gets them one by one. */
 static void read_lines(struct fstab *fstab, FILE *file)
 {
-    char *text = NULL;
+    char *text = nullptr;
     size_t capacity = 0;
     ssize_t length;
 
     for (unsigned i = 1; (length = getline(&text, &capacity, file)) > 0; i++) {
         FILE *one = fmemopen(text, (size_t)length, "r");
         /* NOLINTNEXTLINE(concurrency-mt-unsafe): there is one thread */
-        struct mntent *entry = one != NULL ? getmntent(one) : NULL;
+        struct mntent *entry = one != nullptr ? getmntent(one) : nullptr;
 
-        if (entry != NULL && (strcmp(entry->mnt_type, "gabion") == 0 ||
-                              strcmp(entry->mnt_type, "fuse.gabion") == 0)) {
+        if (entry != nullptr && (strcmp(entry->mnt_type, "gabion") == 0 ||
+                                 strcmp(entry->mnt_type, "fuse.gabion") == 0)) {
             add(fstab, entry, i);
         }
-        if (one != NULL) {
+        if (one != nullptr) {
             (void)fclose(one);
         }
     }
@@ -93,10 +93,10 @@ static bool overlap(const struct fstab_line *a,
     return mount_overlap_is_between(
                arena_printf(arena, "/%s", a->options.subdir),
                arena_printf(arena, "/%s", b->options.subdir)) &&
-           ((a->identity != NULL && b->identity != NULL &&
+           ((a->identity != nullptr && b->identity != nullptr &&
              strcmp(identity_authorities(a->identity),
                     identity_authorities(b->identity)) == 0) ||
-            mount_overlap_is_cluster(&config, NULL, b->options.source));
+            mount_overlap_is_cluster(&config, nullptr, b->options.source));
 }
 
 static const char *name_identity(const struct fstab_line *line,
@@ -104,10 +104,10 @@ static const char *name_identity(const struct fstab_line *line,
 {
     char *role = arena_alloc(arena, ROLE_TEXT_SIZE);
 
-    if (line->identity != NULL) {
+    if (line->identity != nullptr) {
         role_print(identity_role(line->identity), role);
     }
-    return line->identity != NULL || line->options.client.identity == NULL
+    return line->identity != nullptr || line->options.client.identity == nullptr
                ? role
                : line->options.client.identity;
 }
@@ -127,20 +127,20 @@ static const char *find_obstacle(const struct fstab_line *a,
     if (strcmp(name_identity(a, arena), name_identity(b, arena)) != 0) {
         return "their identities differ. Give both the same one";
     }
-    return option != NULL
+    return option != nullptr
                ? arena_printf(arena,
                               "the option '%s' differs. Give both the same "
                               "options",
                               option)
-               : NULL;
+               : nullptr;
 }
 
 void upgrade_fstab_check(const char *fstab, FILE *file)
 {
-    struct fstab all = { .lines = NULL };
+    struct fstab all = { .lines = nullptr };
     FILE *table = fopen(fstab, "re");
 
-    if (table == NULL) {
+    if (table == nullptr) {
         return;
     }
     read_lines(&all, table);
@@ -152,7 +152,7 @@ void upgrade_fstab_check(const char *fstab, FILE *file)
              b++) {
             const char *obstacle = find_obstacle(a, b, &all.arena);
 
-            if (obstacle != NULL && overlap(a, b, &all.arena)) {
+            if (obstacle != nullptr && overlap(a, b, &all.arena)) {
                 (void)fprintf(
                     file,
                     "gabion-fusefs: %s: lines %u (%s) and %u (%s) show some of "

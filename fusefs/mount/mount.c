@@ -46,7 +46,7 @@ static void start_metrics(struct mount *mount)
     };
     struct errmsg msg = { "out of memory" };
 
-    if (config.address == NULL) {
+    if (config.address == nullptr) {
         return;
     }
     if (metric_table_new(&mount->ops.channel.requests) != 0 ||
@@ -59,7 +59,7 @@ static void stop_metrics(struct mount *mount)
 {
     metrics_http_stop(mount->metrics);
     metric_table_free(mount->ops.channel.requests);
-    mount->ops.channel.requests = NULL;
+    mount->ops.channel.requests = nullptr;
 }
 
 /* --------------------------------------------------------------------- life */
@@ -82,7 +82,7 @@ static int serve(struct mount *mount)
     struct fuse_loop_config *config = fuse_loop_cfg_create();
     int rc;
 
-    if (config == NULL) {
+    if (config == nullptr) {
         return -ENOMEM;
     }
     fuse_loop_cfg_set_max_threads(config, WORKERS_MAX);
@@ -159,8 +159,8 @@ static int disconnect(struct mount *mount)
     if (rc == 0) {
         fs_free(mount->ops.client);
     }
-    crash_count_faults(NULL);
-    ledger_close(rc == 0 ? mount->ledger : NULL);
+    crash_count_faults(nullptr);
+    ledger_close(rc == 0 ? mount->ledger : nullptr);
     arena_close(&mount->inherited);
     return rc;
 }
@@ -190,7 +190,7 @@ int mount_run(const struct options *options,
     int rc = start(&mount, &msg);
 
     if (rc != 0 && mount_follows_crash(&mount) &&
-        (mount.saved == NULL || mount.saved->damage == NULL)) {
+        (mount.saved == nullptr || mount.saved->damage == nullptr)) {
         crash_leave_to_next(rc, &msg);
     }
     if (rc != 0) {
@@ -205,7 +205,7 @@ int mount_run(const struct options *options,
         mount.bdi_fd = bdi_open(mount_device(&mount));
         mount_share_notice_writers(&mount);
         mount_monitor_attach(&mount);
-        mount_sync_start(&mount, NULL);
+        mount_sync_start(&mount, nullptr);
     }
     watch_sleep(&mount);
     start_metrics(&mount);

@@ -75,14 +75,14 @@ static int add_options(const struct mount *mount,
     bool is_root = geteuid() == 0;
     bool ok = fuse_opt_add_opt(list, "subtype=gabion") == 0 &&
               fuse_opt_add_opt(list, "default_permissions") == 0;
-    char *name = NULL;
+    char *name = nullptr;
 
     if (ok && asprintf(&name, "fsname=%s",
-                       blk != NULL ? blk->source : options->source) >= 0) {
+                       blk != nullptr ? blk->source : options->source) >= 0) {
         ok = fuse_opt_add_opt_escaped(list, name) == 0;
         free(name);
     }
-    if (ok && blk != NULL) {
+    if (ok && blk != nullptr) {
         ok = fuse_opt_add_opt(list, "blkdev,blksize=4096") == 0;
     }
     if (ok && is_root) {
@@ -103,8 +103,8 @@ static int add_options(const struct mount *mount,
 
 int mount_new_session(struct mount *mount, const struct fuseblk *blk)
 {
-    struct fuse_args args = FUSE_ARGS_INIT(0, NULL);
-    char *list = NULL;
+    struct fuse_args args = FUSE_ARGS_INIT(0, nullptr);
+    char *list = nullptr;
     int rc = add_options(mount, blk, &list);
 
     if (rc == 0 && (fuse_opt_add_arg(&args, "gabion-fusefs") != 0 ||
@@ -115,7 +115,7 @@ int mount_new_session(struct mount *mount, const struct fuseblk *blk)
     if (rc == 0) {
         mount->ops.session =
             fuse_session_new(&args, &ops_table, sizeof ops_table, &mount->ops);
-        rc = mount->ops.session != NULL ? 0 : -EINVAL;
+        rc = mount->ops.session != nullptr ? 0 : -EINVAL;
     }
     free(list);
     fuse_opt_free_args(&args);
@@ -134,7 +134,7 @@ static void read_complaint(int fd)
         said[--n] = '\0';
     }
     line = strrchr(said, '\n');
-    line = line != NULL ? line + 1 : said;
+    line = line != nullptr ? line + 1 : said;
     if (*line != '\0') {
         errmsg_set(&complaint, "%s", line);
     }
@@ -179,9 +179,9 @@ static int mount_as(struct mount *mount, const struct fuseblk *blk)
                  ? mount_subtree_create(mount, blk, &complaint)
                  : mount_session(mount);
     }
-    if (rc != 0 && mount->ops.session != NULL) {
+    if (rc != 0 && mount->ops.session != nullptr) {
         fuse_session_destroy(mount->ops.session);
-        mount->ops.session = NULL;
+        mount->ops.session = nullptr;
     }
     return rc;
 }
@@ -243,7 +243,8 @@ static int replace_mount(struct mount *mount)
         }
         fuseblk_close(&blk);
     }
-    return rc != 0 || mount->ops.session != NULL ? rc : mount_as(mount, NULL);
+    return rc != 0 || mount->ops.session != nullptr ? rc
+                                                    : mount_as(mount, nullptr);
 }
 
 /* There is no fallback, because another device would invalidate the handles of
@@ -364,7 +365,7 @@ int mount_attach(struct mount *mount, struct errmsg *msg)
     ops_set_deadline(0);
     (void)pthread_mutex_lock(&mount->lock);
     rc = mount->succession->origin->is_by_descriptor
-             ? mount_new_session(mount, NULL)
+             ? mount_new_session(mount, nullptr)
              : mount_on_directory(mount);
     mount->is_attached = rc == 0 && !mount->share.is_pending;
     rc = rc != 0 ? rc : mount_open_channel(mount);
@@ -400,7 +401,7 @@ static void remove_own(struct mount *mount)
  * probe would make that one busy. */
 static void log_dead_mounts(const struct mount *mount)
 {
-    struct mountpoint_line *lines = NULL;
+    struct mountpoint_line *lines = nullptr;
     size_t n = 0;
 
     if (mount->own.id != 0 && mountpoint_list(&mount->own, &lines, &n) == 0 &&
@@ -421,28 +422,28 @@ static void log_dead_mounts(const struct mount *mount)
 void mount_detach(struct mount *mount)
 {
     echo_free(mount->echo);
-    mount->echo = NULL;
-    if (mount->ops.session != NULL) {
+    mount->echo = nullptr;
+    if (mount->ops.session != nullptr) {
         fs_cache_detach(mount->ops.client);
         mount_sync_end(mount);
         guard_stop(mount->guard);
         writebacks_free(mount->ops.writebacks);
-        mount->ops.channel.writebacks = mount->ops.writebacks = NULL;
+        mount->ops.channel.writebacks = mount->ops.writebacks = nullptr;
         sleep_watch_free(mount->sleep);
-        mount->sleep = NULL;
+        mount->sleep = nullptr;
         (void)pthread_mutex_lock(&mount->lock);
         inflight_free(mount->ops.channel.inflight);
-        mount->ops.channel.inflight = NULL;
+        mount->ops.channel.inflight = nullptr;
         (void)pthread_mutex_unlock(&mount->lock);
         intake_free(mount->ops.channel.intake);
-        mount->ops.channel.intake = NULL;
+        mount->ops.channel.intake = nullptr;
         if (mount->is_attached && mount_locate(mount) == 0) {
             remove_own(mount);
         } else if (mount->is_attached && !mount->is_stopping) {
             log_dead_mounts(mount);
         }
         fuse_session_destroy(mount->ops.session);
-        mount->ops.session = NULL;
+        mount->ops.session = nullptr;
     }
     if (mount->bdi_fd >= 0) {
         (void)close(mount->bdi_fd);

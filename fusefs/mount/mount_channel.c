@@ -110,7 +110,7 @@ static void end_command(void *context)
 
     mount_share_unlock(mount);
     /* Detach stderr before logging: mount(8) prints nothing on success. */
-    daemon_ready(mount->daemon, mount->options->log_file != NULL);
+    daemon_ready(mount->daemon, mount->options->log_file != nullptr);
     log_set_level(mount->options->log_level);
     log_info("mounted source=%s mountpoint=%s", mount->options->source,
              mount->mountpoint);
@@ -245,7 +245,8 @@ int mount_open_channel(struct mount *mount)
 {
     struct channel *channel = &mount->ops.channel;
     int device = mount->succession->fds[SUCCESSION_DEVICE];
-    int rc = mount->ops.session != NULL ? 0 : mount_new_session(mount, NULL);
+    int rc =
+        mount->ops.session != nullptr ? 0 : mount_new_session(mount, nullptr);
 
     mount->ops.upgrade = upgrade_serve;
     mount->ops.expect_unmount = expect_unmount;

@@ -110,11 +110,11 @@ int mount_connect(struct mount *mount, struct errmsg *msg)
             log_warn("cannot mount yet, retrying mountpoint=%s error=\"%s\"",
                      mount->mountpoint, msg->text);
         }
-        if (mount_follows_crash(mount) && mount->saved->damage != NULL &&
+        if (mount_follows_crash(mount) && mount->saved->damage != nullptr &&
             !mount->options->client.hard) {
             crash_refuse_requests(mount, RETRY_PAUSE_MS);
         } else {
-            (void)poll(NULL, 0, RETRY_PAUSE_MS);
+            (void)poll(nullptr, 0, RETRY_PAUSE_MS);
         }
         rc = connect_once(mount, cache_size, msg);
     }

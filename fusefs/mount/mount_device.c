@@ -49,7 +49,7 @@ static unsigned avoid_former_partner(const struct mount *mount, unsigned number)
     unsigned chosen = number;
     struct mountpoint_line *lines;
     size_t n;
-    int rc = mountpoint_list(NULL, &lines, &n);
+    int rc = mountpoint_list(nullptr, &lines, &n);
 
     for (size_t i = 0; rc == 0 && i < n && chosen == number; i++) {
         const char *path = lines[i].path;

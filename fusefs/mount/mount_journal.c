@@ -55,9 +55,9 @@ static void begin_own(struct mount *mount)
     struct mount_journal *journal = &mount->journal;
     int rc = journal->rc;
 
-    if (ledger_journal_about(mount->ledger) != NULL) {
+    if (ledger_journal_about(mount->ledger) != nullptr) {
         rc = 0;
-    } else if (journal->folder != NULL) {
+    } else if (journal->folder != nullptr) {
         rc = fs_journal_begin(mount->ops.client, journal->folder,
                               mount->mountpoint);
     }
@@ -136,7 +136,7 @@ static void examine(void *context,
         }
         return;
     }
-    if (dir == NULL || !fs_journal_is_own(mount->ops.client, dir->about) ||
+    if (dir == nullptr || !fs_journal_is_own(mount->ops.client, dir->about) ||
         (search->n_found++ != journal->turn && !search->waits)) {
         return;
     }
@@ -151,7 +151,7 @@ static void search_others(struct mount *mount, bool waits)
     struct mount_journal *journal = &mount->journal;
     struct search search = { mount, waits, 0 };
 
-    if (journal->folder != NULL) {
+    if (journal->folder != nullptr) {
         journal_dir_visit(journal->folder, examine, &search);
     }
     journal->turn = journal->turn + 1 < search.n_found ? journal->turn + 1 : 0;
@@ -172,11 +172,11 @@ void mount_journal_begin(struct mount *mount)
     struct mount_journal *journal = &mount->journal;
 
     journal->folder = fs_journal_folder(&mount->succession->arena);
-    journal->rc = journal->folder == NULL               ? -ENXIO
+    journal->rc = journal->folder == nullptr            ? -ENXIO
                   : is_in_mount(mount, journal->folder) ? -EDEADLK
                                                         : 0;
     if (journal->rc != 0) {
-        journal->folder = NULL;
+        journal->folder = nullptr;
     }
     if (!mount->succession->is_successor) {
         search_others(mount, true);

@@ -45,7 +45,7 @@
 [[noreturn]] static void abandon(struct mount *mount, struct client *client)
 {
     (void)pthread_mutex_lock(&mount->lock); /* against a second caller */
-    if (client != NULL) {
+    if (client != nullptr) {
         if (!fs_outage_leave_unsaved(client)) {
             fs_outage_log_unsaved(client);
         }
@@ -122,7 +122,7 @@ static void log_state(struct mount *mount, const struct errmsg *awaited)
             "the mount is dead, because %s; unmount it with 'umount -l', "
             "put a new identity from 'gabion client add' in %s, and "
             "start its unit or mount again",
-            refusal.text, identity != NULL ? identity : "its file");
+            refusal.text, identity != nullptr ? identity : "its file");
     } else if (fs_scope(monitor->client).is_evicted) {
         errmsg_set(
             &trouble,
@@ -164,11 +164,11 @@ static int64_t check(void *context)
     bool is_waiting;
 
     monitor->checked_ms = now_ms;
-    if (client == NULL) {
+    if (client == nullptr) {
         if (!mount_follows_crash(mount)) {
             return WORKER_NO_TIMER;
         }
-        charge_shutdown(mount, NULL, elapsed_ms);
+        charge_shutdown(mount, nullptr, elapsed_ms);
         return WAITING_MS;
     }
     is_waiting = fs_outage_find(client, &awaited);
@@ -196,7 +196,7 @@ int mount_monitor_start(struct mount *mount)
 
 void mount_monitor_attach(struct mount *mount)
 {
-    assert(mount->ops.client != NULL);
+    assert(mount->ops.client != nullptr);
     mount->monitor.client = mount->ops.client;
     /* `systemctl status` omits what precedes a unit's start. systemd may take a
      * second to notice a mount that it has not made itself. */

@@ -33,18 +33,18 @@ void mount_share_init(struct mount *mount)
     struct mount_share *share = &mount->share;
 
     share->is_apart = options->nosharecache ||
-                      options->client.snapshot != NULL ||
+                      options->client.snapshot != nullptr ||
                       mount->succession->origin->is_by_descriptor;
     share->is_shared =
         !share->is_apart && geteuid() == 0 && subtree_is_possible();
-    share->is_tied =
-        options->foreground || options->pid_file != NULL || scope_is_service();
+    share->is_tied = options->foreground || options->pid_file != nullptr ||
+                     scope_is_service();
     mount->own.is_shared = share->is_shared;
 }
 
 void mount_share_notice_writers(struct mount *mount)
 {
-    struct mountpoint_line *lines = NULL;
+    struct mountpoint_line *lines = nullptr;
     size_t n = 0;
 
     if (mount->share.is_shared && mount->options->client.read_only &&
@@ -60,12 +60,12 @@ void mount_share_notice_writers(struct mount *mount)
 
 bool mount_is_in_place(const struct options *options)
 {
-    char *path = realpath(options->mountpoint, NULL);
+    char *path = realpath(options->mountpoint, nullptr);
     size_t hosts_length =
         (size_t)(strstr(options->source, ":/") + 1 - options->source);
     struct mountpoint_line line;
     char directory[PATH_MAX];
-    bool is = path != NULL && mountpoint_find(path, &line) == 0 &&
+    bool is = path != nullptr && mountpoint_find(path, &line) == 0 &&
               strcmp(line.root, "/") != 0 &&
               strncmp(line.source, options->source, hosts_length) == 0 &&
               mount_overlap_directory(line.source, line.root, directory) &&
@@ -252,7 +252,7 @@ int mount_share_decide(struct mount *mount, struct errmsg *msg)
 {
     struct mount_share *share = &mount->share;
     struct survey_partner partner = { .is_found = false };
-    char *path = NULL;
+    char *path = nullptr;
     int rc;
 
     if (mount->succession->origin->is_by_descriptor) {
@@ -313,7 +313,7 @@ void mount_share_stay(struct mount *mount)
     const struct options *options = mount->options;
 
     assert(mount->share.has_joined && !mount->own.is_shared);
-    daemon_ready(mount->daemon, options->log_file != NULL);
+    daemon_ready(mount->daemon, options->log_file != nullptr);
     log_set_level(options->log_level);
     log_info("mounted with the client of another mount source=%s mountpoint=%s",
              options->source, mount->mountpoint);

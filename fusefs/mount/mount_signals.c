@@ -69,7 +69,7 @@ static void unmount_busy(const struct mount *mount,
  * it may be below another. A propagated copy goes with its original. */
 static void unmount_all(struct mount *mount)
 {
-    struct mountpoint_line *lines = NULL;
+    struct mountpoint_line *lines = nullptr;
     size_t n = 0;
 
     if (!mount->share.is_shared ||
@@ -109,7 +109,7 @@ static void end_loop(struct mount *mount)
             fs_expect_disconnect(mount->ops.client);
         }
         (void)pthread_kill(mount->main_thread, SIGUSR1);
-        (void)nanosleep(&pause, NULL);
+        (void)nanosleep(&pause, nullptr);
     }
 }
 
@@ -140,7 +140,7 @@ static void await_recovery(struct mount *mount)
             }
             return;
         }
-        (void)nanosleep(&pause, NULL);
+        (void)nanosleep(&pause, nullptr);
     }
 }
 
@@ -161,13 +161,13 @@ static void *wait_for_signals(void *context)
     int signal = 0;
 
     if (sigwait(&set, &signal) != 0 || signal == SIGUSR2) {
-        return NULL;
+        return nullptr;
     }
     mount->is_stopping = true;
     await_recovery(mount);
     end_unless_attached(mount);
     if (!succession_is_connected(mount->succession)) {
-        return NULL; /* the loop ends by itself */
+        return nullptr; /* the loop ends by itself */
     }
     log_info("unmounting on a signal signal=%s", sigabbrev_np(signal));
     echo_yield(mount->echo);
@@ -181,7 +181,7 @@ static void *wait_for_signals(void *context)
         }
     }
     end_loop(mount);
-    return NULL;
+    return nullptr;
 }
 
 int mount_signals_start(struct mount *mount)
@@ -190,10 +190,10 @@ int mount_signals_start(struct mount *mount)
 
     (void)SIGNAL_SET_BLOCKED(EXIT_SIGNALS);
     (void)sigemptyset(&action.sa_mask);
-    (void)sigaction(SIGUSR1, &action, NULL);
-    (void)sigaction(SIGUSR2, &action, NULL);
+    (void)sigaction(SIGUSR1, &action, nullptr);
+    (void)sigaction(SIGUSR2, &action, nullptr);
     mount->main_thread = pthread_self();
-    return -pthread_create(&mount->signal_thread, NULL, wait_for_signals,
+    return -pthread_create(&mount->signal_thread, nullptr, wait_for_signals,
                            mount);
 }
 
@@ -201,5 +201,5 @@ void mount_signals_stop(struct mount *mount)
 {
     __atomic_store_n(&mount->is_over, true, __ATOMIC_RELEASE);
     (void)pthread_kill(mount->signal_thread, SIGUSR2);
-    (void)pthread_join(mount->signal_thread, NULL);
+    (void)pthread_join(mount->signal_thread, nullptr);
 }

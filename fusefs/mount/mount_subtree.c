@@ -53,7 +53,7 @@ void mount_subtree_source(const struct options *options,
 {
     const char *end = strstr(options->source, ":/");
 
-    assert(end != NULL);
+    assert(end != nullptr);
     (void)snprintf(ret_source, PATH_MAX, "%.*s:/%s",
                    (int)(end - options->source), options->source, top);
 }
@@ -66,9 +66,9 @@ int mount_subtree_create(struct mount *mount,
     char source[PATH_MAX];
     const struct subtree_filesystem filesystem = {
         .device = open("/dev/fuse", O_RDWR | O_CLOEXEC),
-        .source = blk != NULL ? blk->source : source,
+        .source = blk != nullptr ? blk->source : source,
         .flags = mount->options->mount_flags,
-        .is_fuseblk = blk != NULL,
+        .is_fuseblk = blk != nullptr,
         .is_read_only =
             fs_is_read_only(mount->ops.client) && !mount_has_inotify(mount),
     };
@@ -133,13 +133,13 @@ static void *complete(void *context)
         mount_report_ready(mount);
         echo_start(mount->echo, &mount->own);
     }
-    return NULL;
+    return nullptr;
 }
 
 void mount_subtree_complete(struct mount *mount)
 {
     struct mount_share *share = &mount->share;
-    int rc = -pthread_create(&share->thread, NULL, complete, mount);
+    int rc = -pthread_create(&share->thread, nullptr, complete, mount);
 
     assert(share->is_pending);
     share->has_thread = rc == 0;
@@ -153,7 +153,7 @@ int mount_subtree_end(struct mount *mount, struct errmsg *msg)
     struct mount_share *share = &mount->share;
 
     if (share->has_thread) {
-        (void)pthread_join(share->thread, NULL);
+        (void)pthread_join(share->thread, nullptr);
     } else if (share->is_pending) {
         share->rc = -ECONNABORTED;
     }

@@ -87,7 +87,7 @@ static const char *get_text(struct survey *survey,
 {
     const char *value = options_request_find(reply, name);
 
-    return value != NULL
+    return value != nullptr
                ? arena_copy(&survey->arena, value, strcspn(value, "\n"))
                : "";
 }
@@ -101,14 +101,14 @@ static int get_number(const char *reply, const char *name)
 {
     const char *value = options_request_find(reply, name);
 
-    return value != NULL ? (int)strtol(value, NULL, 10) : -1;
+    return value != nullptr ? (int)strtol(value, nullptr, 10) : -1;
 }
 
 static uint64_t get_ino(const char *reply, const char *name)
 {
     const char *value = options_request_find(reply, name);
 
-    return value != NULL ? strtoull(value, NULL, 10) : 0;
+    return value != nullptr ? strtoull(value, nullptr, 10) : 0;
 }
 
 /* -------------------------------------------------------------- directories */
@@ -123,7 +123,7 @@ static uint64_t resolve_own(struct survey *survey)
     uint64_t ino = fs_root(client);
 
     ops_set_deadline(clock_mono_ms() + PATIENT_MS);
-    while (rest != NULL && ino != 0) {
+    while (rest != nullptr && ino != 0) {
         const char *name = strsep(&rest, "/");
 
         if (*name != '\0' && fs_known_resolve(client, ino, name, &ino) != 0) {
@@ -227,8 +227,8 @@ static void compare_directories(const struct survey *survey,
                                 struct neighbor *neighbor,
                                 bool may_ask)
 {
-    neighbor->overlapping = neighbor->outer = NULL;
-    for (size_t i = 0; i < survey->n_lines && neighbor->outer == NULL; i++) {
+    neighbor->overlapping = neighbor->outer = nullptr;
+    for (size_t i = 0; i < survey->n_lines && neighbor->outer == nullptr; i++) {
         const struct mountpoint_line *line = &survey->lines[i];
         struct place place;
         int rc;
@@ -241,7 +241,7 @@ static void compare_directories(const struct survey *survey,
         if (rc != 0) {
             place_by_path(survey, line, &place);
         }
-        if (place.overlaps && neighbor->overlapping == NULL) {
+        if (place.overlaps && neighbor->overlapping == nullptr) {
             neighbor->overlapping = line;
         }
         if (place.contains && !line->is_idmapped) {
@@ -254,7 +254,7 @@ static void compare_directories(const struct survey *survey,
 /* A client of 0.6.0 replies only at the root of its filesystem. */
 static void ask(const struct survey *survey, struct neighbor *neighbor)
 {
-    int timeout_ms = neighbor->overlapping != NULL ? PATIENT_MS : BRIEF_MS;
+    int timeout_ms = neighbor->overlapping != nullptr ? PATIENT_MS : BRIEF_MS;
 
     neighbor->rc = -ENOENT;
     for (size_t i = 0; i < survey->n_lines &&
@@ -275,7 +275,7 @@ static void ask(const struct survey *survey, struct neighbor *neighbor)
 static bool is_described(const struct neighbor *neighbor)
 {
     return neighbor->rc == 0 &&
-           options_request_find(neighbor->reply.text, "cluster") != NULL;
+           options_request_find(neighbor->reply.text, "cluster") != nullptr;
 }
 
 /* Whether it is a live mount of the same cluster, and not exempt. Without a
@@ -336,7 +336,7 @@ static const char *find_obstacle(struct survey *survey,
     option = sharing_find_difference(
         sharing_describe(survey->mount->options, &survey->arena), reply,
         &survey->arena);
-    if (option != NULL) {
+    if (option != nullptr) {
         return arena_printf(&survey->arena,
                             "the option '%s' differs: give both mounts the "
                             "same options",
@@ -349,7 +349,7 @@ static const char *find_obstacle(struct survey *survey,
         return "its client cannot serve this mount: unmount it, mount this "
                "one, and then that one again";
     }
-    return NULL;
+    return nullptr;
 }
 
 static void choose(struct survey *survey, const struct neighbor *neighbor)
@@ -358,9 +358,9 @@ static void choose(struct survey *survey, const struct neighbor *neighbor)
 
     *partner = (struct survey_partner){
         .is_found = true,
-        .overlaps = neighbor->overlapping != NULL,
-        .any = neighbor->overlapping != NULL ? *neighbor->overlapping
-                                             : *neighbor->any,
+        .overlaps = neighbor->overlapping != nullptr,
+        .any = neighbor->overlapping != nullptr ? *neighbor->overlapping
+                                                : *neighbor->any,
         .pid = has_same(survey, neighbor->reply.text, "pid_namespace")
                    ? get_number(neighbor->reply.text, "pid")
                    : 0,
@@ -369,7 +369,7 @@ static void choose(struct survey *survey, const struct neighbor *neighbor)
     partner->any.has_read_only_filesystem =
         neighbor->reply.has_read_only_filesystem;
     memcpy(partner->root_directory, neighbor->root_directory, PATH_MAX);
-    if (neighbor->outer != NULL) {
+    if (neighbor->outer != nullptr) {
         partner->outer = *neighbor->outer;
         memcpy(partner->outer_directory, neighbor->outer_directory, PATH_MAX);
     }
@@ -420,21 +420,21 @@ static int consider(struct survey *survey,
         compare_directories(survey, neighbor, true);
     }
     obstacle = find_obstacle(survey, neighbor);
-    if (neighbor->overlapping == NULL) {
-        if (obstacle == NULL && survey->choice == SURVEY_ANY &&
+    if (neighbor->overlapping == nullptr) {
+        if (obstacle == nullptr && survey->choice == SURVEY_ANY &&
             !partner->is_found &&
             !options_request_is_set(neighbor->reply.text, "is_tied")) {
             choose(survey, neighbor);
         }
         return 0;
     }
-    if (obstacle == NULL && partner->overlaps) {
+    if (obstacle == nullptr && partner->overlaps) {
         obstacle = arena_printf(&survey->arena,
                                 "%s does too, with another client: unmount one "
                                 "of them, and mount it again after this one",
                                 partner->any.path);
     }
-    if (obstacle != NULL) {
+    if (obstacle != nullptr) {
         survey_refuse(neighbor->overlapping->path, obstacle, msg);
         return -EEXIST;
     }
@@ -506,7 +506,7 @@ static const char *prepare_hidden(const struct survey *survey,
                                   survey->mount->mountpoint) != 0) {
         return "its client cannot leave its service";
     }
-    return NULL;
+    return nullptr;
 }
 
 /* A sibling_visitor. No table shows a detached mount, so any directory of the
@@ -549,7 +549,7 @@ static void consider_hidden(void *context, struct sibling *sibling)
         return;
     }
     obstacle = find_obstacle(survey, &neighbor);
-    if (obstacle == NULL && survey->partner->overlaps) {
+    if (obstacle == nullptr && survey->partner->overlaps) {
         obstacle = "another client shows some of these files too";
         survey->rival = is_listed && !sibling->shares_table
                             ? arena_printf(&survey->arena,
@@ -558,10 +558,10 @@ static void consider_hidden(void *context, struct sibling *sibling)
                                            sibling->mount.path, sibling->pid)
                             : survey->rival;
     }
-    obstacle = obstacle != NULL
+    obstacle = obstacle != nullptr
                    ? obstacle
                    : prepare_hidden(survey, sibling, target, reply);
-    if (obstacle == NULL) {
+    if (obstacle == nullptr) {
         choose(survey, &neighbor);
         survey->partner->overlaps = overlaps;
         survey->partner->is_hidden = true;
@@ -578,7 +578,7 @@ static int consider_all_hidden(struct survey *survey, struct errmsg *msg)
 {
     siblings_visit(fs_scope(survey->mount->ops.client).cluster, consider_hidden,
                    survey);
-    if (survey->rival != NULL) {
+    if (survey->rival != nullptr) {
         survey_refuse(survey->rival,
                       arena_printf(&survey->arena,
                                    "%s does too, with another client: unmount "
@@ -588,7 +588,7 @@ static int consider_all_hidden(struct survey *survey, struct errmsg *msg)
                       msg);
         return -EEXIST;
     }
-    if (survey->warning != NULL) {
+    if (survey->warning != nullptr) {
         log_warn("another client still serves a mount that is detached or in "
                  "another namespace; do not use cp or mv between it and this "
                  "one %s",
@@ -619,7 +619,7 @@ int survey_run(struct mount *mount,
     struct survey survey = { .mount = mount,
                              .choice = choice,
                              .partner = ret_partner };
-    int rc = mountpoint_list(NULL, &survey.lines, &survey.n_lines);
+    int rc = mountpoint_list(nullptr, &survey.lines, &survey.n_lines);
 
     assert(!mount->share.is_apart);
     *ret_partner = (struct survey_partner){ .is_found = false };

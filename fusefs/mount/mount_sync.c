@@ -50,7 +50,7 @@ void mount_sync_start(struct mount *mount, void (*done)(void *mount))
                   err_text(rc));
         saver_set_eager(&mount->ops.saver, true);
     }
-    if (done != NULL) {
+    if (done != nullptr) {
         done(mount);
     }
 }
@@ -59,7 +59,7 @@ void mount_sync_end(struct mount *mount)
 {
     sync_gate_stop(mount->ops.channel.gate);
     sleep_notice_free(mount->sleep_notice);
-    mount->sleep_notice = NULL;
+    mount->sleep_notice = nullptr;
     sync_gate_free(mount->ops.channel.gate);
-    mount->ops.channel.gate = NULL;
+    mount->ops.channel.gate = nullptr;
 }

@@ -49,7 +49,7 @@ int alias_add(uint64_t ino, uint64_t *ret_node)
 {
     struct alias *alias = calloc(1, sizeof *alias);
 
-    if (alias == NULL) {
+    if (alias == nullptr) {
         return -ENOMEM;
     }
     alias->ino = ino;
@@ -59,7 +59,7 @@ int alias_add(uint64_t ino, uint64_t *ret_node)
         if ((*ret_node & ALIAS_RESERVED_MASK) == ALIAS_RESERVED) {
             *ret_node ^= ALIAS_BIT >> 1;
         }
-    } while (find_locked(*ret_node) != NULL);
+    } while (find_locked(*ret_node) != nullptr);
     alias->node = *ret_node;
     insert_locked(alias);
     return 0;
@@ -70,7 +70,7 @@ uint64_t alias_ino(uint64_t node)
     LOCK_GUARD(&lock);
     const struct alias *alias = find_locked(node);
 
-    return alias != NULL ? alias->ino : 0;
+    return alias != nullptr ? alias->ino : 0;
 }
 
 uint64_t alias_remove(uint64_t node)
@@ -79,7 +79,7 @@ uint64_t alias_remove(uint64_t node)
     struct alias *alias = find_locked(node);
     uint64_t ino = 0;
 
-    if (alias != NULL) {
+    if (alias != nullptr) {
         ino = alias->ino;
         ledger_erase(ledger, LEDGER_KEY(LEDGER_ALIASES, node, 0));
         hash_table_remove(&aliases, &alias->link);
@@ -93,7 +93,7 @@ bool alias_note_open(uint64_t node)
     LOCK_GUARD(&lock);
     struct alias *alias = find_locked(node);
 
-    return alias != NULL && alias->n_opens++ == 0;
+    return alias != nullptr && alias->n_opens++ == 0;
 }
 
 void alias_save(struct arena *arena, Gabion__SavedMount *mount)
@@ -113,7 +113,7 @@ int alias_load(const Gabion__SavedAlias *saved)
 {
     struct alias *alias = malloc(sizeof *alias);
 
-    if (alias == NULL) {
+    if (alias == nullptr) {
         return -ENOMEM;
     }
     *alias = (struct alias){ .node = saved->node,

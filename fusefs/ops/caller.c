@@ -87,14 +87,14 @@ static void parse_line(const char *line, struct status *status)
     const char *value = line + strcspn(line, "\t");
 
     if (has_key(line, "SigPnd:") || has_key(line, "ShdPnd:")) {
-        status->pending |= strtoull(value, NULL, 16);
+        status->pending |= strtoull(value, nullptr, 16);
     } else if (has_key(line, "SigBlk:") || has_key(line, "SigIgn:") ||
                has_key(line, "SigCgt:")) {
-        status->handled |= strtoull(value, NULL, 16);
+        status->handled |= strtoull(value, nullptr, 16);
     } else if (has_key(line, "VmSize:")) {
         status->has_memory = true;
     } else if (has_key(line, "CapPrm:")) {
-        status->has_capabilities = strtoull(value, NULL, 16) != 0;
+        status->has_capabilities = strtoull(value, nullptr, 16) != 0;
     } else if (has_key(line, "Uid:")) {
         parse_ids(value, status->uids);
     } else if (has_key(line, "Gid:")) {
@@ -105,12 +105,12 @@ static void parse_line(const char *line, struct status *status)
 static bool read_status(uint32_t tid, struct status *ret_status)
 {
     FILE *file = process_open((pid_t)tid, "status");
-    char *line = NULL;
+    char *line = nullptr;
     size_t capacity = 0;
     bool is_read = false;
 
     *ret_status = (struct status){ .has_memory = false };
-    if (file == NULL) {
+    if (file == nullptr) {
         return false;
     }
     while (getline(&line, &capacity, file) > 0) {
@@ -133,10 +133,10 @@ static unsigned long read_field(uint32_t tid,
 
     (void)process_read((pid_t)tid, "stat", text, sizeof text);
     field = strrchr(text, ')');
-    for (int i = 0; field != NULL && i <= n_before; i++) {
+    for (int i = 0; field != nullptr && i <= n_before; i++) {
         field = strchr(field + 1, ' ');
     }
-    return field != NULL ? strtoul(field, NULL, 10) : fallback;
+    return field != nullptr ? strtoul(field, nullptr, 10) : fallback;
 }
 
 static unsigned long read_flags(uint32_t tid, unsigned long fallback)
@@ -224,7 +224,7 @@ static bool parse_call(struct call *call)
     for (int i = 0; i < CALL_ARGUMENTS; i++) {
         call->arguments[i] = strtoull(end, &end, 16);
     }
-    return strtoull(end, NULL, 16) > UINT32_MAX;
+    return strtoull(end, nullptr, 16) > UINT32_MAX;
 }
 
 /* Returns whether the thread's system call is known. */
@@ -233,7 +233,7 @@ static bool read_call(uint32_t tid, struct call *ret_call)
     FILE *file = process_open((pid_t)tid, "syscall");
     char *text = ret_call->text;
 
-    if (file == NULL) {
+    if (file == nullptr) {
         return false;
     }
     for (int i = 0; i < SLEEP_POLLS; i++) {
@@ -243,7 +243,8 @@ static bool read_call(uint32_t tid, struct call *ret_call)
         if (!has_key(text, "running")) {
             break;
         }
-        (void)nanosleep(&(struct timespec){ .tv_nsec = SLEEP_POLL_NS }, NULL);
+        (void)nanosleep(&(struct timespec){ .tv_nsec = SLEEP_POLL_NS },
+                        nullptr);
     }
     (void)fclose(file);
     return parse_call(ret_call);
@@ -346,7 +347,7 @@ static size_t read_memory(uint32_t tid,
     FILE *file = process_open((pid_t)tid, "mem");
     ssize_t n = 0;
 
-    if (file != NULL) {
+    if (file != nullptr) {
         n = pread(fileno(file), ret_bytes, size, (off_t)address);
         (void)fclose(file);
     }
@@ -375,14 +376,14 @@ static const struct path_argument *read_path_call(uint32_t tid,
     size_t n = sizeof path_arguments / sizeof *path_arguments;
 
     if (!read_call(tid, ret_call)) {
-        return NULL;
+        return nullptr;
     }
     for (size_t i = 0; i < n; i++) {
         if (path_arguments[i].number == ret_call->number) {
             return &path_arguments[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 bool caller_opens_to_write(uint32_t tid)
@@ -390,7 +391,7 @@ bool caller_opens_to_write(uint32_t tid)
     struct call call = { .number = 0 };
     const struct path_argument *found = read_path_call(tid, &call);
 
-    return found != NULL && found->use == PATH_OPENED &&
+    return found != nullptr && found->use == PATH_OPENED &&
            opens_with(tid, &call, found->index, O_WRONLY | O_RDWR);
 }
 
@@ -399,7 +400,7 @@ bool caller_uses_entry(uint32_t tid)
     struct call call = { .number = 0 };
     const struct path_argument *found = read_path_call(tid, &call);
 
-    return found != NULL && found->use != PATH_EXAMINED &&
+    return found != nullptr && found->use != PATH_EXAMINED &&
            found->use != PATH_REMOVED &&
            (found->use != PATH_OPENED ||
             !opens_with(tid, &call, found->index, O_DIRECTORY));
@@ -409,7 +410,7 @@ static bool read_path(uint32_t tid, uint64_t address, char ret_path[PATH_MAX])
 {
     size_t n = read_memory(tid, address, ret_path, PATH_MAX);
 
-    return memchr(ret_path, '\0', n) != NULL;
+    return memchr(ret_path, '\0', n) != nullptr;
 }
 
 bool caller_walk(uint32_t tid, struct caller_walk *ret_walk)
@@ -417,7 +418,7 @@ bool caller_walk(uint32_t tid, struct caller_walk *ret_walk)
     struct call call = { .number = 0 };
     const struct path_argument *found = read_path_call(tid, &call);
 
-    if (found == NULL) {
+    if (found == nullptr) {
         return false;
     }
     ret_walk->changes =
@@ -437,7 +438,7 @@ bool caller_path(uint32_t tid, struct caller_path *ret_path)
     struct call call = { .number = 0 };
     const struct path_argument *found = read_path_call(tid, &call);
 
-    if (found == NULL) {
+    if (found == nullptr) {
         return false;
     }
     ret_path->is_created = found->use == PATH_CREATED ||
@@ -574,7 +575,7 @@ bool caller_shares_user_namespace(uint32_t tid)
     struct stat own;
     bool is_same;
 
-    if (file == NULL) {
+    if (file == nullptr) {
         return false;
     }
     is_same = fstat(fileno(file), &theirs) == 0 &&
@@ -608,11 +609,11 @@ bool caller_has_forked_child(uint32_t tid)
 
     (void)snprintf(name, sizeof name, "task/%u/children", tid);
     file = process_open((pid_t)tid, name);
-    if (file == NULL) {
+    if (file == nullptr) {
         return false;
     }
     while (!has && fscanf(file, "%20s", name) == 1) {
-        has = caller_is_forked((uint32_t)strtoul(name, NULL, 10));
+        has = caller_is_forked((uint32_t)strtoul(name, nullptr, 10));
     }
     (void)fclose(file);
     return has;

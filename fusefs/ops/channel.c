@@ -114,7 +114,7 @@ static void begin_request(const struct channel *channel,
 {
     serving.unique = header->unique;
     serving.opcode = header->opcode;
-    if (channel->requests != NULL) {
+    if (channel->requests != nullptr) {
         serving.begin_ns = clock_mono_ns();
     }
 }
@@ -144,20 +144,20 @@ static void end_request(struct channel *channel,
                         int n_iov)
 {
     const struct fuse_out_header *header = iov->iov_base;
-    const char *name = NULL;
+    const char *name = nullptr;
 
     if (header->unique != serving.unique) {
         return;
     }
     serving.unique = 0;
     count_load(channel, iov, n_iov);
-    if (channel->requests == NULL) {
+    if (channel->requests == nullptr) {
         return;
     }
     if (serving.opcode < sizeof names / sizeof *names) {
         name = names[serving.opcode];
     }
-    metric_table_add(channel->requests, name != NULL ? name : "other",
+    metric_table_add(channel->requests, name != nullptr ? name : "other",
                      header->error, clock_mono_ns() - serving.begin_ns);
 }
 
@@ -166,7 +166,7 @@ static const void *argument(const void *buf, size_t size, size_t wanted)
 {
     return size >= sizeof(struct fuse_in_header) + wanted
                ? (const uint8_t *)buf + sizeof(struct fuse_in_header)
-               : NULL;
+               : nullptr;
 }
 
 static void parse_init(struct channel *channel,
@@ -181,16 +181,16 @@ static void parse_init(struct channel *channel,
     channel->init_unique = unique;
     channel->init_size = MIN(size, sizeof channel->init);
     memcpy(channel->init, buf, channel->init_size);
-    channel->minor = init != NULL ? init->minor : 0;
+    channel->minor = init != nullptr ? init->minor : 0;
     channel->kills_priv =
-        init != NULL && (init->flags & FUSE_HANDLE_KILLPRIV_V2) != 0;
+        init != nullptr && (init->flags & FUSE_HANDLE_KILLPRIV_V2) != 0;
     init = argument(buf, size, sizeof *init);
-    channel->maps_direct = init != NULL && (init->flags2 & MAPS_DIRECT) != 0;
+    channel->maps_direct = init != nullptr && (init->flags2 & MAPS_DIRECT) != 0;
     channel->expires_entries =
-        init != NULL && (init->flags2 & EXPIRES_ENTRIES) != 0;
-    channel->allows_idmap = channel->allows_idmap && init != NULL &&
+        init != nullptr && (init->flags2 & EXPIRES_ENTRIES) != 0;
+    channel->allows_idmap = channel->allows_idmap && init != nullptr &&
                             (init->flags2 & ALLOWS_IDMAP) != 0;
-    channel->has_syncfs = channel->wants_syncfs && init != NULL &&
+    channel->has_syncfs = channel->wants_syncfs && init != nullptr &&
                           (init->flags2 & CHANNEL_HAS_SYNCFS) != 0;
 }
 
@@ -214,14 +214,15 @@ static bool wants_kill(uint32_t opcode, const void *buf, size_t size)
     switch (opcode) {
     case FUSE_WRITE:
         write = argument(buf, size, sizeof *write);
-        return write != NULL &&
+        return write != nullptr &&
                (write->write_flags & FUSE_WRITE_KILL_SUIDGID) != 0;
     case FUSE_SETATTR:
         setattr = argument(buf, size, sizeof *setattr);
-        return setattr != NULL && (setattr->valid & FATTR_KILL_SUIDGID) != 0;
+        return setattr != nullptr && (setattr->valid & FATTR_KILL_SUIDGID) != 0;
     case FUSE_OPEN:
         open = argument(buf, size, sizeof *open);
-        return open != NULL && (open->open_flags & FUSE_OPEN_KILL_SUIDGID) != 0;
+        return open != nullptr &&
+               (open->open_flags & FUSE_OPEN_KILL_SUIDGID) != 0;
     default:
         return false;
     }
@@ -284,7 +285,8 @@ void channel_raise_size(int fd, uint64_t node, uint64_t size)
         .header = { .len = sizeof message + 1, .error = FUSE_NOTIFY_STORE },
         .store = { .nodeid = node, .offset = size - 1, .size = 1 },
     };
-    const struct iovec parts[] = { { &message, sizeof message }, { NULL, 1 } };
+    const struct iovec parts[] = { { &message, sizeof message },
+                                   { nullptr, 1 } };
     ssize_t n = writev(fd, parts, 2);
 
     (void)n;
@@ -319,13 +321,13 @@ static uint64_t second_node(uint32_t opcode, const void *buf, size_t size)
     case FUSE_RENAME:
     case FUSE_RENAME2: /* its arguments have the same prefix */
         rename = argument(buf, size, sizeof *rename);
-        return rename != NULL ? rename->newdir : 0;
+        return rename != nullptr ? rename->newdir : 0;
     case FUSE_LINK:
         link = argument(buf, size, sizeof *link);
-        return link != NULL ? link->oldnodeid : 0;
+        return link != nullptr ? link->oldnodeid : 0;
     case FUSE_COPY_FILE_RANGE:
         copy = argument(buf, size, sizeof *copy);
-        return copy != NULL ? copy->nodeid_out : 0;
+        return copy != nullptr ? copy->nodeid_out : 0;
     default:
         return 0;
     }
@@ -340,7 +342,7 @@ static void note_interrupt(const struct channel *channel,
 {
     const struct fuse_interrupt_in *in = argument(header, size, sizeof *in);
 
-    if (in != NULL && !inflight_interrupt(channel->inflight, in->unique)) {
+    if (in != nullptr && !inflight_interrupt(channel->inflight, in->unique)) {
         (void)sched_yield();
         channel_reply(fd, header->unique, -EAGAIN);
     }
@@ -352,7 +354,7 @@ static bool is_change(const struct fuse_in_header *header, size_t size)
 
     switch (header->opcode) {
     case FUSE_OPEN:
-        return open != NULL &&
+        return open != nullptr &&
                (open->flags & (O_ACCMODE | O_TRUNC)) != O_RDONLY;
     case FUSE_SETATTR:
     case FUSE_SYMLINK:
@@ -423,7 +425,7 @@ static bool track(const struct channel *channel,
     if (header->opcode == FUSE_FORGET || header->opcode == FUSE_BATCH_FORGET) {
         if (n_pruning > 0) {
             (void)nanosleep(&(struct timespec){ .tv_nsec = FORGET_PAUSE_NS },
-                            NULL);
+                            nullptr);
         }
         return true; /* they get no reply */
     }
@@ -437,7 +439,7 @@ static bool track(const struct channel *channel,
     }
     rc = channel->refuses_changes && request.is_change ? -EROFS : rc;
     rc = rc != 0 ? rc : kept_entry_take_refusal(header);
-    for (size_t i = 0; rc == 0 && channel->admit != NULL && i < 2; i++) {
+    for (size_t i = 0; rc == 0 && channel->admit != nullptr && i < 2; i++) {
         rc = channel->admit(channel->admit_context, header, request.nodes[i]);
     }
     rc = rc != 0 ? rc : inflight_add(channel->inflight, &request);
@@ -453,7 +455,7 @@ static bool track(const struct channel *channel,
 static bool is_long_setxattr(const struct fuse_in_header *header, size_t size)
 {
     return header->opcode == FUSE_SETXATTR && header->uid == UINT32_MAX &&
-           argument(header, size, sizeof(struct fuse_setxattr_in)) != NULL;
+           argument(header, size, sizeof(struct fuse_setxattr_in)) != nullptr;
 }
 
 /* Take the kernel's decision on set-group-ID, and give the request the form
@@ -494,7 +496,7 @@ ssize_t channel_read(struct channel *channel, int fd, void *buf, size_t size)
         is_for_libfuse = (has_no_reply(header) ||
                           !sync_gate_intercept(channel->gate, header)) &&
                          track(channel, fd, buf, (size_t)n);
-        if (channel->writebacks != NULL) {
+        if (channel->writebacks != nullptr) {
             intake_noted(channel->intake, header->unique);
         }
     }
@@ -564,7 +566,7 @@ static ssize_t reply_to_init(struct channel *channel, int fd, struct iovec *iov)
     }
     add_capabilities(channel, init);
     n = writev(fd, iov, 2);
-    if (n >= 0 && channel->ready != NULL) {
+    if (n >= 0 && channel->ready != nullptr) {
         channel->ready(channel->context);
     }
     return n;

@@ -19,7 +19,7 @@ int companion_spawn(const char *name, const int *fds, int n_fds, pid_t *ret_pid)
 {
     struct spawn_fd copies[STDERR_FILENO + 2];
     const struct spawn companion = {
-        .argv = (const char *const[]){ name, NULL },
+        .argv = (const char *const[]){ name, nullptr },
         .program = "/proc/self/exe",
         .directory = "/",
         .fds = copies,
@@ -41,7 +41,7 @@ void companion_begin(const char *name)
 
     (void)pthread_setname_np(pthread_self(), name);
     (void)sigfillset(&all);
-    (void)pthread_sigmask(SIG_SETMASK, &all, NULL);
+    (void)pthread_sigmask(SIG_SETMASK, &all, nullptr);
 }
 
 int companion_send(int socket, const struct companion_message *message)

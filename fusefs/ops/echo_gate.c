@@ -55,7 +55,7 @@ static uint64_t st_ino_of(uint64_t ino)
 {
     const struct client *client = gate.client;
 
-    return client != NULL && ino != 0 ? fs_known_st_ino(client, ino) : 0;
+    return client != nullptr && ino != 0 ? fs_known_st_ino(client, ino) : 0;
 }
 
 static void pass(uint64_t ino, int64_t ctime_ns)
@@ -78,7 +78,7 @@ static int64_t ctime_of(const struct stat *stat)
 
 static bool is_closed(void)
 {
-    return gate.client != NULL && clock_mono_ms() >= gate.open_until_ms;
+    return gate.client != nullptr && clock_mono_ms() >= gate.open_until_ms;
 }
 
 static bool is_ahead(const struct stat *stat)
@@ -116,7 +116,7 @@ static void await_echo(uint64_t ino, const struct stat *stat)
             pass(ino, ctime_of(stat));
             return;
         }
-        (void)poll(NULL, 0, 1);
+        (void)poll(nullptr, 0, 1);
     }
 }
 
@@ -126,7 +126,8 @@ static bool passes_through(struct client *client,
                            uint64_t directory,
                            char *path)
 {
-    for (char *slash; (slash = strchr(path, '/')) != NULL; path = slash + 1) {
+    for (char *slash; (slash = strchr(path, '/')) != nullptr;
+         path = slash + 1) {
         *slash = '\0';
         if (slash[1] != '\0' && fs_known_at(client, directory, path) != 0) {
             return true;
@@ -192,11 +193,11 @@ static _Atomic int64_t *own_ms_of(uint64_t directory, const char *name)
 
 void echo_gate_note_own(uint64_t directory, const char *name)
 {
-    if (gate.client == NULL) {
+    if (gate.client == nullptr) {
         return;
     }
     pass(directory, clock_real_ns());
-    if (name != NULL) {
+    if (name != nullptr) {
         *own_ms_of(directory, name) = clock_mono_ms();
     }
 }

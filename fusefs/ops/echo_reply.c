@@ -111,7 +111,7 @@ bool echo_reply_is_caller(uint32_t thread)
 bool echo_reply_is_held_up_in(uint64_t directory)
 {
     LOCK_GUARD(&echo.lock);
-    return echo.script != NULL &&
+    return echo.script != nullptr &&
            clock_mono_ms() >= echo.active_ms + HELD_UP_MS &&
            (echo.script->names[0].parent == directory ||
             echo.script->names[1].parent == directory);
@@ -190,13 +190,13 @@ static bool try_admit(uint64_t ino)
     LOCK_GUARD(&echo.lock);
     echo.starts_until_ms[mix64(ino) % PROGRAMS_MAX] =
         clock_mono_ms() + START_MS;
-    return echo.script == NULL || echo.script->written != ino;
+    return echo.script == nullptr || echo.script->written != ino;
 }
 
 void echo_reply_admit_program(uint64_t ino)
 {
     for (int i = 0; echo.pid != 0 && i < ADMIT_MS && !try_admit(ino); i++) {
-        (void)poll(NULL, 0, 1);
+        (void)poll(nullptr, 0, 1);
     }
 }
 
@@ -213,14 +213,14 @@ void echo_reply_begin(const struct echo_script *script)
               clock_mono_ms();
     (void)pthread_mutex_unlock(&echo.lock);
     if (script->written != 0 && wait_ms > 0) {
-        (void)poll(NULL, 0, (int)wait_ms);
+        (void)poll(nullptr, 0, (int)wait_ms);
     }
 }
 
 bool echo_reply_end(void)
 {
     LOCK_GUARD(&echo.lock);
-    echo.script = NULL;
+    echo.script = nullptr;
     return echo.has_request;
 }
 
@@ -430,7 +430,7 @@ static int reply_known(struct fuse_in_header *header,
         return -ECHO_REFUSED;
     }
     if (S_ISDIR(known.stat.st_mode) && !is_in_place) {
-        if (from == NULL || from->parent != known.parent ||
+        if (from == nullptr || from->parent != known.parent ||
             from->has_name != known.has_name ||
             strcmp(from->name, known.name) != 0) {
             return -ECHO_REFUSED;
@@ -544,7 +544,7 @@ static int follow_script(struct fuse_in_header *header)
     const struct fuse_getxattr_in *getxattr = (const void *)(header + 1);
 
     LOCK_GUARD(&echo.lock);
-    if (echo.script == NULL) {
+    if (echo.script == nullptr) {
         return -ECHO_REFUSED;
     }
     echo.has_request = true;
@@ -611,14 +611,14 @@ bool echo_reply_intercept(struct fuse_in_header *header)
     int cancel_state;
     int result;
 
-    if (echo.ops == NULL) {
+    if (echo.ops == nullptr) {
         return false;
     }
     (void)pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &cancel_state);
     result = decide(header);
     if (result <= 0) {
-        (void)send_message(header->unique, result, NULL, 0);
+        (void)send_message(header->unique, result, nullptr, 0);
     }
-    (void)pthread_setcancelstate(cancel_state, NULL);
+    (void)pthread_setcancelstate(cancel_state, nullptr);
     return result != PASSED;
 }

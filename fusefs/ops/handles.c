@@ -25,7 +25,7 @@ static struct entry *find(uint64_t number, bool removes)
     LOCK_GUARD(&lock);
     struct hash_link *link = hash_table_find(&entries, hash_u64(number));
 
-    assert(link != NULL);
+    assert(link != nullptr);
     if (removes) {
         hash_table_remove(&entries, link);
     }
@@ -38,7 +38,7 @@ int handles_add(struct client *client,
 {
     struct entry *entry = malloc(sizeof *entry);
 
-    if (entry == NULL) {
+    if (entry == nullptr) {
         return -ENOMEM;
     }
     (void)pthread_mutex_lock(&lock);
@@ -58,7 +58,7 @@ int handles_add(struct client *client,
 bool handles_has(uint64_t number)
 {
     LOCK_GUARD(&lock);
-    return hash_table_find(&entries, hash_u64(number)) != NULL;
+    return hash_table_find(&entries, hash_u64(number)) != nullptr;
 }
 
 void *handles_get(uint64_t number)

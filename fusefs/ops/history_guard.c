@@ -16,15 +16,16 @@
 static bool has_recursive_option(uint32_t thread)
 {
     FILE *file = process_open((pid_t)thread, "cmdline");
-    char *word = NULL;
+    char *word = nullptr;
     size_t size = 0;
     bool has = false;
 
-    while (file != NULL && !has && getdelim(&word, &size, '\0', file) > 0) {
-        has = word[0] == '-' &&
-              (word[1] == '-' ? word[2] == 'r' : strpbrk(word, "rR") != NULL);
+    while (file != nullptr && !has && getdelim(&word, &size, '\0', file) > 0) {
+        has =
+            word[0] == '-' &&
+            (word[1] == '-' ? word[2] == 'r' : strpbrk(word, "rR") != nullptr);
     }
-    if (file != NULL) {
+    if (file != nullptr) {
         (void)fclose(file);
     }
     free(word);

@@ -107,7 +107,7 @@ static bool is_blocked_locked(const struct entry *entry)
 {
     const struct inflight_request *request = &entry->request;
 
-    for (const struct entry *e = entry->older; e != NULL; e = e->older) {
+    for (const struct entry *e = entry->older; e != nullptr; e = e->older) {
         if (e->is_abandoned &&
             (has_node(&e->request, request->nodes[0]) ||
              has_node(&e->request, request->nodes[1])) &&
@@ -123,7 +123,7 @@ static struct entry **find_locked(struct inflight *table, uint64_t unique)
 {
     struct entry **link = &table->newest;
 
-    while (*link != NULL && (*link)->request.unique != unique) {
+    while (*link != nullptr && (*link)->request.unique != unique) {
         link = &(*link)->older;
     }
     return link;
@@ -131,9 +131,10 @@ static struct entry **find_locked(struct inflight *table, uint64_t unique)
 
 bool inflight_has_caller(struct inflight *table, uint32_t tid)
 {
-    if (table != NULL) {
+    if (table != nullptr) {
         LOCK_GUARD(&table->lock);
-        for (const struct entry *e = table->newest; e != NULL; e = e->older) {
+        for (const struct entry *e = table->newest; e != nullptr;
+             e = e->older) {
             if (e->request.tid == tid) {
                 return true;
             }
@@ -144,9 +145,10 @@ bool inflight_has_caller(struct inflight *table, uint32_t tid)
 
 bool inflight_has(struct inflight *table, uint32_t opcode, uint64_t node)
 {
-    if (table != NULL) {
+    if (table != nullptr) {
         LOCK_GUARD(&table->lock);
-        for (const struct entry *e = table->newest; e != NULL; e = e->older) {
+        for (const struct entry *e = table->newest; e != nullptr;
+             e = e->older) {
             if (e->request.opcode == opcode && has_node(&e->request, node)) {
                 return true;
             }
@@ -159,11 +161,12 @@ int64_t inflight_oldest_ms(struct inflight *table)
 {
     int64_t age_ms = -1;
 
-    if (table != NULL) {
+    if (table != nullptr) {
         LOCK_GUARD(&table->lock);
         int64_t now_ms = clock_mono_ms();
 
-        for (const struct entry *e = table->newest; e != NULL; e = e->older) {
+        for (const struct entry *e = table->newest; e != nullptr;
+             e = e->older) {
             age_ms = MAX(age_ms, now_ms - e->since_ms);
         }
     }
@@ -185,10 +188,11 @@ static void report_locked(const struct inflight *table,
 
 void inflight_report_callers(struct inflight *table, int fd)
 {
-    if (table != NULL) {
+    if (table != nullptr) {
         LOCK_GUARD(&table->lock);
         table->report_fd = fd;
-        for (const struct entry *e = table->newest; e != NULL; e = e->older) {
+        for (const struct entry *e = table->newest; e != nullptr;
+             e = e->older) {
             report_locked(table, e);
         }
     }
@@ -198,11 +202,11 @@ int inflight_add(struct inflight *table, const struct inflight_request *request)
 {
     struct entry *entry;
 
-    if (table == NULL) {
+    if (table == nullptr) {
         return 0;
     }
     entry = malloc(sizeof *entry);
-    if (entry == NULL) {
+    if (entry == nullptr) {
         return -ENOMEM;
     }
     *entry = (struct entry){ .request = *request, .since_ms = clock_mono_ms() };
@@ -241,10 +245,10 @@ void inflight_enter(struct inflight *table, const void *handle)
 {
     struct entry *entry = added;
 
-    if (table == NULL || entry == NULL) {
+    if (table == nullptr || entry == nullptr) {
         return;
     }
-    added = NULL;
+    added = nullptr;
     __atomic_store_n(&entry->handle, handle, __ATOMIC_RELAXED);
     if (__atomic_load_n(&table->n_abandoned, __ATOMIC_SEQ_CST) > 0) {
         wait_for_abandoned(table, entry);
@@ -257,27 +261,27 @@ struct inflight_request inflight_remove(struct inflight *table, uint64_t unique)
     struct entry **link;
     struct entry *entry;
 
-    if (table == NULL) {
+    if (table == nullptr) {
         return request;
     }
     (void)pthread_mutex_lock(&table->lock);
     link = find_locked(table, unique);
     entry = *link;
-    if (entry != NULL) {
+    if (entry != nullptr) {
         *link = entry->older;
         request = entry->request;
         table->n_entries--;
     }
-    if (entry != NULL && entry->is_signaled) {
+    if (entry != nullptr && entry->is_signaled) {
         (void)__atomic_sub_fetch(&table->n_signaled, 1, __ATOMIC_SEQ_CST);
     }
-    if (entry != NULL && entry->is_abandoned) {
+    if (entry != nullptr && entry->is_abandoned) {
         (void)__atomic_sub_fetch(&table->n_abandoned, 1, __ATOMIC_SEQ_CST);
         (void)pthread_cond_broadcast(&table->ended);
     }
     (void)pthread_mutex_unlock(&table->lock);
     if (entry == added) {
-        added = NULL;
+        added = nullptr;
     }
     free(entry);
     return request;
@@ -295,11 +299,11 @@ static void signal_locked(struct inflight *table, struct entry *entry)
 
 size_t inflight_recall_waits(struct inflight *table)
 {
-    if (table == NULL) {
+    if (table == nullptr) {
         return 0;
     }
     LOCK_GUARD(&table->lock);
-    for (struct entry *e = table->newest; e != NULL; e = e->older) {
+    for (struct entry *e = table->newest; e != nullptr; e = e->older) {
         if (e->request.opcode == FUSE_SETLKW && !e->is_signaled) {
             e->request.is_recalled = true;
             signal_locked(table, e);
@@ -312,26 +316,26 @@ bool inflight_interrupt(struct inflight *table, uint64_t unique)
 {
     struct entry *entry;
 
-    if (table == NULL) {
+    if (table == nullptr) {
         return false;
     }
     (void)pthread_mutex_lock(&table->lock);
     entry = *find_locked(table, unique);
-    if (entry != NULL) {
+    if (entry != nullptr) {
         entry->request.is_recalled = false;
         signal_locked(table, entry);
     }
     (void)pthread_mutex_unlock(&table->lock);
-    return entry != NULL;
+    return entry != nullptr;
 }
 
 /* A copy of the handle's entry; zeroed if there is none. */
 static struct entry copy_entry(struct inflight *table, const void *handle)
 {
-    struct entry copy = { .older = NULL };
+    struct entry copy = { .older = nullptr };
 
     LOCK_GUARD(&table->lock);
-    for (const struct entry *e = table->newest; e != NULL; e = e->older) {
+    for (const struct entry *e = table->newest; e != nullptr; e = e->older) {
         if (__atomic_load_n(&e->handle, __ATOMIC_RELAXED) == handle) {
             copy = *e;
             break;
@@ -342,7 +346,7 @@ static struct entry copy_entry(struct inflight *table, const void *handle)
 
 bool inflight_is_signaled(struct inflight *table, const void *handle)
 {
-    return table != NULL &&
+    return table != nullptr &&
            __atomic_load_n(&table->n_signaled, __ATOMIC_SEQ_CST) > 0 &&
            copy_entry(table, handle).is_signaled;
 }
@@ -351,20 +355,20 @@ bool inflight_is_abandoned(struct inflight *table, uint64_t unique)
 {
     const struct entry *entry;
 
-    if (table == NULL ||
+    if (table == nullptr ||
         __atomic_load_n(&table->n_abandoned, __ATOMIC_SEQ_CST) == 0) {
         return false;
     }
     LOCK_GUARD(&table->lock);
     entry = *find_locked(table, unique);
-    return entry != NULL && entry->is_abandoned;
+    return entry != nullptr && entry->is_abandoned;
 }
 
 bool inflight_is_cancelled(struct inflight *table, const void *handle)
 {
     struct entry entry;
 
-    if (table == NULL ||
+    if (table == nullptr ||
         __atomic_load_n(&table->n_abandoned, __ATOMIC_SEQ_CST) == 0) {
         return false;
     }
@@ -412,7 +416,7 @@ static size_t list_suspects_locked(const struct inflight *table,
     int64_t now_ms = clock_mono_ms();
     size_t n = 0;
 
-    for (const struct entry *e = table->newest; e != NULL; e = e->older) {
+    for (const struct entry *e = table->newest; e != nullptr; e = e->older) {
         int64_t age_ms = now_ms - e->since_ms;
         bool may_be_killed = is_suspect(e) && age_ms >= min_ms;
         bool is_slow_lookup = !e->is_abandoned && age_ms >= BRIEF_MS &&
@@ -438,7 +442,7 @@ static size_t list_suspects_locked(const struct inflight *table,
 static bool must_abandon(const struct inflight_config *config,
                          const struct suspect *suspect)
 {
-    if (suspect->is_slow_lookup && config->must_not_wait != NULL &&
+    if (suspect->is_slow_lookup && config->must_not_wait != nullptr &&
         config->must_not_wait(config->context, suspect->request.tid)) {
         return true;
     }
@@ -478,12 +482,12 @@ static void abandon(struct inflight *table,
 
     (void)pthread_mutex_lock(&table->lock);
     entry = *find_locked(table, unique);
-    if (entry != NULL) {
+    if (entry != nullptr) {
         entry->is_abandoned = true;
         (void)__atomic_add_fetch(&table->n_abandoned, 1, __ATOMIC_SEQ_CST);
     }
     (void)pthread_mutex_unlock(&table->lock);
-    if (entry != NULL) {
+    if (entry != nullptr) {
         table->config.reply(table->config.context, unique,
                             error_of_abandoned(request->opcode));
     }
@@ -494,7 +498,7 @@ static bool has_stall(struct inflight *table)
     int64_t stalled_ms = clock_mono_ms() - STALL_MS;
 
     LOCK_GUARD(&table->lock);
-    for (const struct entry *e = table->newest; e != NULL; e = e->older) {
+    for (const struct entry *e = table->newest; e != nullptr; e = e->older) {
         if (e->since_ms < stalled_ms && e->request.opcode != FUSE_SETLKW) {
             return true;
         }
@@ -506,7 +510,7 @@ static bool has_stall(struct inflight *table)
 static int64_t check_callers(void *context)
 {
     struct inflight *table = context;
-    struct suspect *suspects = NULL;
+    struct suspect *suspects = nullptr;
     int64_t delay_ms = WORKER_NO_TIMER;
     size_t n = 0;
 
@@ -514,7 +518,7 @@ static int64_t check_callers(void *context)
     if (table->n_entries > 0) {
         delay_ms = TICK_MS;
         suspects = calloc(table->n_entries, sizeof *suspects);
-        n = suspects != NULL ? list_suspects_locked(table, suspects) : 0;
+        n = suspects != nullptr ? list_suspects_locked(table, suspects) : 0;
     }
     (void)pthread_mutex_unlock(&table->lock);
     for (size_t i = 0; i < n; i++) {
@@ -523,7 +527,7 @@ static int64_t check_callers(void *context)
         }
     }
     free(suspects);
-    if (table->config.note_stall != NULL && has_stall(table)) {
+    if (table->config.note_stall != nullptr && has_stall(table)) {
         table->config.note_stall(table->config.context);
     }
     return delay_ms;
@@ -537,13 +541,13 @@ int inflight_new(const struct inflight_config *config,
     struct inflight *table = calloc(1, sizeof *table);
     int rc;
 
-    if (table == NULL) {
+    if (table == nullptr) {
         return -ENOMEM;
     }
     table->config = *config;
     table->report_fd = -1;
-    (void)pthread_mutex_init(&table->lock, NULL);
-    (void)pthread_cond_init(&table->ended, NULL);
+    (void)pthread_mutex_init(&table->lock, nullptr);
+    (void)pthread_cond_init(&table->ended, nullptr);
     rc = worker_start(&table->watchdog, "inflight", check_callers, table, 0);
     if (rc != 0) {
         inflight_free(table);
@@ -555,11 +559,11 @@ int inflight_new(const struct inflight_config *config,
 
 void inflight_free(struct inflight *table)
 {
-    if (table == NULL) {
+    if (table == nullptr) {
         return;
     }
     worker_stop(&table->watchdog);
-    while (table->newest != NULL) {
+    while (table->newest != nullptr) {
         inflight_remove(table, table->newest->request.unique);
     }
     (void)pthread_cond_destroy(&table->ended);

@@ -77,7 +77,7 @@ static void check_view(const struct search *search,
 static void search_table(struct search *search, pid_t process)
 {
     MOUNTPOINT_READ_FILE(table, process_open(process, "mountinfo"));
-    struct mountpoint_line *own = NULL;
+    struct mountpoint_line *own = nullptr;
     struct mountpoint_line line;
     size_t n = 0;
 
@@ -150,7 +150,7 @@ void inner_mounts_find(dev_t device,
     LOCAL_DIR(processes, AT_FDCWD, "/proc");
     search_process(&search, getpid());
     while (local_dir_next(&processes)) {
-        search_process(&search, (pid_t)strtol(processes.name, NULL, 10));
+        search_process(&search, (pid_t)strtol(processes.name, nullptr, 10));
     }
     free(search.namespaces);
     if (!search.has_any) {

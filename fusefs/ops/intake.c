@@ -115,10 +115,10 @@ static void unlist(void *context)
 {
     struct reader *reader = context;
 
-    if (reader->buffer != NULL) {
+    if (reader->buffer != nullptr) {
         ledger_free_buffer(reader->intake->ledger, reader->buffer);
     }
-    if (reader->intake->budget != NULL) {
+    if (reader->intake->budget != nullptr) {
         request_budget_return(reader->intake->budget, &reader->share);
     }
     LOCK_GUARD(&reader->intake->lock);
@@ -129,7 +129,7 @@ int intake_new(struct ledger *ledger, struct intake **ret_intake)
 {
     struct intake *intake = calloc(1, sizeof *intake);
     int rc =
-        intake != NULL ? -pthread_key_create(&intake->key, unlist) : -ENOMEM;
+        intake != nullptr ? -pthread_key_create(&intake->key, unlist) : -ENOMEM;
 
     if (rc != 0) {
         free(intake);
@@ -137,8 +137,8 @@ int intake_new(struct ledger *ledger, struct intake **ret_intake)
     }
     intake->ledger = ledger;
     intake->n_sweeps = 1;
-    (void)pthread_mutex_init(&intake->lock, NULL);
-    (void)pthread_cond_init(&intake->resumed, NULL);
+    (void)pthread_mutex_init(&intake->lock, nullptr);
+    (void)pthread_cond_init(&intake->resumed, nullptr);
     STAILQ_INIT(&intake->parked);
     *ret_intake = intake;
     return 0;
@@ -151,7 +151,7 @@ int intake_limit(struct intake *intake,
 {
     int rc = spill_new(open_file, context, &intake->spill);
 
-    assert(intake->ledger != NULL && LIST_EMPTY(&intake->readers));
+    assert(intake->ledger != nullptr && LIST_EMPTY(&intake->readers));
     return rc != 0 ? rc : request_budget_new(limit, STALL_MS, &intake->budget);
 }
 
@@ -159,7 +159,7 @@ static struct parked *unpark_locked(struct intake *intake)
 {
     struct parked *first = STAILQ_FIRST(&intake->parked);
 
-    if (first != NULL) {
+    if (first != nullptr) {
         STAILQ_REMOVE_HEAD(&intake->parked, link);
         intake->n_parked--;
     }
@@ -168,7 +168,7 @@ static struct parked *unpark_locked(struct intake *intake)
 
 void intake_free(struct intake *intake)
 {
-    if (intake == NULL) {
+    if (intake == nullptr) {
         return;
     }
     while (intake->n_parked > 0) {
@@ -197,16 +197,16 @@ static size_t await_turn(struct intake *intake, void *buf, size_t size)
         (void)pthread_cond_wait(&intake->resumed, &intake->lock);
     }
     self.state = READER_BUSY;
-    (void)pthread_setcancelstate(cancel_state, NULL);
+    (void)pthread_setcancelstate(cancel_state, nullptr);
     self.since = intake->n_sweeps;
     parked = unpark_locked(intake);
-    if (parked == NULL) {
+    if (parked == nullptr) {
         return 0;
     }
     assert(parked->size <= size);
     size = parked->size;
     memcpy(buf, parked->request,
-           parked->write_data != NULL ? WRITE_HEAD_SIZE : size);
+           parked->write_data != nullptr ? WRITE_HEAD_SIZE : size);
     self.write_data = parked->write_data;
     free(parked);
     return size;
@@ -243,7 +243,7 @@ ssize_t intake_receive(struct ledger *ledger, int fd, void *buf, size_t size)
     self.buffer = buffer; /* in case libfuse cancels the thread */
     n = read(fd, buffer->bytes, size);
     error = errno;
-    self.buffer = NULL;
+    self.buffer = nullptr;
     if (n > (ssize_t)WRITE_HEAD_SIZE && header->opcode == FUSE_WRITE) {
         ledger_seal_buffer(ledger, buffer,
                            LEDGER_KEY(LEDGER_REQUESTS, header->unique, 0),
@@ -265,10 +265,10 @@ ssize_t intake_read(struct intake *intake, int fd, void *buf, size_t size)
 {
     ssize_t n = 0;
 
-    if (intake == NULL) {
+    if (intake == nullptr) {
         return read(fd, buf, size);
     }
-    if (self.intake == NULL) {
+    if (self.intake == nullptr) {
         LOCK_GUARD(&intake->lock);
         errno = pthread_setspecific(intake->key, &self);
         if (errno != 0) {
@@ -278,9 +278,9 @@ ssize_t intake_read(struct intake *intake, int fd, void *buf, size_t size)
         self.thread = pthread_self();
         LIST_INSERT_HEAD(&intake->readers, &self, link);
     }
-    self.write_data = NULL;
+    self.write_data = nullptr;
     self.since = 0;
-    if (intake->budget != NULL) {
+    if (intake->budget != nullptr) {
         request_budget_await_reading(intake->budget, &self.share, size);
     }
     if (intake->is_paused || intake->n_parked > 0) {
@@ -289,7 +289,7 @@ ssize_t intake_read(struct intake *intake, int fd, void *buf, size_t size)
     if (n == 0) {
         self.since = intake->n_sweeps;
         self.state = READER_READING;
-        n = intake->ledger != NULL
+        n = intake->ledger != nullptr
                 ? intake_receive(intake->ledger, fd, buf, size)
                 : read(fd, buf, size);
         self.state = READER_BUSY;
@@ -297,7 +297,7 @@ ssize_t intake_read(struct intake *intake, int fd, void *buf, size_t size)
     if (n <= 0) {
         self.since = 0;
     }
-    if (n > 0 && intake->ledger != NULL) {
+    if (n > 0 && intake->ledger != nullptr) {
         call_begin(((const struct fuse_in_header *)buf)->unique);
     }
     return n;
@@ -305,12 +305,12 @@ ssize_t intake_read(struct intake *intake, int fd, void *buf, size_t size)
 
 const void *intake_write_data(const void *data)
 {
-    return self.write_data != NULL ? self.write_data : data;
+    return self.write_data != nullptr ? self.write_data : data;
 }
 
 void intake_end(struct intake *intake, uint64_t unique)
 {
-    if (intake != NULL) {
+    if (intake != nullptr) {
         intake_erase(intake->ledger, unique);
     }
 }
@@ -322,7 +322,7 @@ static void compact_write(struct intake *intake, struct fuse_in_header *header)
 {
     memcpy((char *)header + WRITE_HEAD_SIZE, self.write_data,
            header->len - WRITE_HEAD_SIZE);
-    self.write_data = NULL;
+    self.write_data = nullptr;
     intake_record(intake->ledger, header);
 }
 
@@ -336,7 +336,7 @@ static void set_aside(struct intake *intake,
     uint64_t n_dropped;
 
     if (rc == 0) {
-        self.write_data = NULL;
+        self.write_data = nullptr;
         intake_record(intake->ledger,
                       &(struct fuse_in_header){ .len = sizeof *header,
                                                 .unique = header->unique });
@@ -361,16 +361,16 @@ void intake_admit(struct intake *intake, void *buf, size_t size)
     struct fuse_in_header *header = buf;
     const struct fuse_write_in *write = (const void *)(header + 1);
 
-    if (intake == NULL || intake->budget == NULL) {
+    if (intake == nullptr || intake->budget == nullptr) {
         return;
     }
     self.admitted = header;
     self.capacity = size;
-    if (self.write_data != NULL && self.share.is_over &&
+    if (self.write_data != nullptr && self.share.is_over &&
         write->size <= SMALL_SIZE) {
         compact_write(intake, header);
     }
-    if (self.write_data == NULL) {
+    if (self.write_data == nullptr) {
         request_budget_take_small(intake->budget, &self.share);
     } else if (!request_budget_take_write(intake->budget, &self.share, size,
                                           must_fit(write))) {
@@ -409,7 +409,7 @@ static int wait_in_queue(struct intake *intake, struct inflight *inflight)
                           clock_mono_ms() + ROOM_POLL_MS)) {
         rc = inflight_is_abandoned(inflight, header->unique) ? -EINTR : 0;
     }
-    if (self.write_data == NULL) {
+    if (self.write_data == nullptr) {
         rc = rc != 0 ? rc : take_back(intake, header);
         spill_drop(intake->spill, self.place, header->len - WRITE_HEAD_SIZE);
     }
@@ -432,7 +432,7 @@ int intake_await_room(struct intake *intake, struct inflight *inflight)
 {
     size_t read_size;
 
-    if (intake == NULL || intake->budget == NULL) {
+    if (intake == nullptr || intake->budget == nullptr) {
         return 0;
     }
     if (self.share.is_queued) {
@@ -490,7 +490,7 @@ void intake_noted(struct intake *intake, uint64_t unique)
 static void nap_locked(struct intake *intake)
 {
     (void)pthread_mutex_unlock(&intake->lock);
-    (void)nanosleep(&(struct timespec){ .tv_nsec = NAP_NS }, NULL);
+    (void)nanosleep(&(struct timespec){ .tv_nsec = NAP_NS }, nullptr);
     (void)pthread_mutex_lock(&intake->lock);
 }
 
@@ -590,7 +590,8 @@ static void deliver_parked(struct intake *intake)
 {
     while (intake->n_parked > 0 && !intake->is_paused &&
            interrupt_readers(intake)) {
-        (void)nanosleep(&(struct timespec){ .tv_nsec = SIGNAL_PAUSE_NS }, NULL);
+        (void)nanosleep(&(struct timespec){ .tv_nsec = SIGNAL_PAUSE_NS },
+                        nullptr);
     }
 }
 
@@ -602,12 +603,12 @@ int intake_park(struct intake *intake, const void *request, size_t size)
         malloc(sizeof *parked + (is_write ? WRITE_HEAD_SIZE : size));
 
     assert(size >= sizeof(struct fuse_in_header));
-    if (parked == NULL) {
+    if (parked == nullptr) {
         return -ENOMEM;
     }
     parked->size = size;
     parked->write_data =
-        is_write ? (const char *)request + WRITE_HEAD_SIZE : NULL;
+        is_write ? (const char *)request + WRITE_HEAD_SIZE : nullptr;
     memcpy(parked->request, request, is_write ? WRITE_HEAD_SIZE : size);
     if (!is_write) {
         intake_record(intake->ledger, (void *)parked->request);
@@ -629,7 +630,7 @@ static void set_paused(struct intake *intake, bool is_paused)
 bool intake_pause(struct intake *intake)
 {
     set_paused(intake, true);
-    if (intake->budget != NULL) {
+    if (intake->budget != nullptr) {
         request_budget_release_readers(intake->budget);
     }
     return !interrupt_readers(intake);
@@ -652,7 +653,7 @@ void intake_save(struct intake *intake,
     assert(intake->is_paused);
     saved->request = ARENA_NEW(arena, ProtobufCBinaryData, intake->n_parked);
     STAILQ_FOREACH (parked, &intake->parked, link) {
-        assert(parked->write_data == NULL);
+        assert(parked->write_data == nullptr);
         saved->request[saved->n_request++] =
             (ProtobufCBinaryData){ parked->size, parked->request };
     }

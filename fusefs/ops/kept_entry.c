@@ -212,7 +212,7 @@ static bool creates_name(const struct kept_entry *kept)
         path.text[--length] = '\0';
     }
     last = strrchr(path.text, '/');
-    return strcmp(last != NULL ? last + 1 : path.text, name->name) == 0 &&
+    return strcmp(last != nullptr ? last + 1 : path.text, name->name) == 0 &&
            (kept->directory != 0 || path.is_exclusive);
 }
 
@@ -236,7 +236,7 @@ int kept_entry_convert(const struct kept_entry *kept,
         return rc;
     }
     ino = ino != 0 ? ino : fs_known_at(kept->client, name->parent, name->name);
-    if (ino == 0 || !fs_known_get(kept->client, ino, NULL)) {
+    if (ino == 0 || !fs_known_get(kept->client, ino, nullptr)) {
         return rc;
     }
     /* An unknown call may take the entry for proof that the name exists. */

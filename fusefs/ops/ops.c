@@ -59,7 +59,7 @@ struct client *ops_begin(fuse_req_t req)
 
 void ops_leave(void)
 {
-    current.inflight = NULL;
+    current.inflight = nullptr;
 }
 
 fuse_req_t ops_end(fuse_req_t req)
@@ -113,7 +113,7 @@ static bool is_in_group(void *req, gid_t gid)
 /* fs_caller.bind_thread */
 static void bind_thread(void *req)
 {
-    if (req != NULL) {
+    if (req != nullptr) {
         (void)ops_begin(req);
     } else {
         ops_leave();
@@ -189,8 +189,8 @@ bool ops_reply_open(fuse_req_t req,
         ops_reply_error(req, rc);
         return false;
     }
-    rc = entry != NULL ? fuse_reply_create(ops_end(req), entry, fi)
-                       : fuse_reply_open(ops_end(req), fi);
+    rc = entry != nullptr ? fuse_reply_create(ops_end(req), entry, fi)
+                          : fuse_reply_open(ops_end(req), fi);
     if (rc != 0) {
         (void)handles_remove(client, fi->fh);
     }
@@ -278,7 +278,7 @@ static int prune(void *context, const uint64_t *inos, size_t n)
     uint64_t *nodes = calloc(n, sizeof *nodes);
     int rc;
 
-    if (nodes == NULL) {
+    if (nodes == nullptr) {
         return -ENOMEM;
     }
     for (size_t i = 0; i < n; i++) {
@@ -374,7 +374,7 @@ static void ops_init(void *userdata, struct fuse_conn_info *conn)
         log_warn("btime has no effect, it needs Linux 6.6 or later");
     }
     if (!writebacks_are_late(conn->proto_minor)) {
-        context->channel.writebacks = NULL;
+        context->channel.writebacks = nullptr;
     }
     want(conn, FUSE_CAP_IOCTL_DIR);
     want(conn, FUSE_CAP_ASYNC_READ);

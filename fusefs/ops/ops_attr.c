@@ -37,7 +37,7 @@ static void reply_attr(void *req, int rc, const struct fs_attr *attr)
 static void reply_alias_attr(void *req, int rc, const struct fs_attr *attr)
 {
     reply_attr(req, rc,
-               rc == 0 ? &(struct fs_attr){ .stat = attr->stat } : NULL);
+               rc == 0 ? &(struct fs_attr){ .stat = attr->stat } : nullptr);
 }
 
 /* Whether the root of a bind mount gets the same replies in an outage as the
@@ -89,12 +89,12 @@ void ops_getattr(fuse_req_t req, fuse_ino_t node, struct fuse_file_info *fi)
     if (!fs_is_snapshot(ino) && echo_reply_serve(req, ino)) {
         return;
     }
-    if (fi == NULL) {
+    if (fi == nullptr) {
         echo_gate_wait(client, thread, ino);
     }
     if (node == FUSE_ROOT_ID) {
         fs_outage_stat_root(client, thread, reply, req);
-    } else if (fi == NULL) {
+    } else if (fi == nullptr) {
         stat_by_name(req, ino, reply);
     } else {
         fs_cache_getattr(ops_handle(fi), thread, reply, req);
@@ -135,7 +135,7 @@ static void serve_setattr(const void *argument)
     if (set.valid == 0) {
         complete_empty(&caller, &set);
     }
-    if (truncates && set.file == NULL) {
+    if (truncates && set.file == nullptr) {
         rc = history_guard_check_write(caller.client, (uint32_t)caller.pid,
                                        request->ino, false);
         rc = rc != 0
@@ -151,7 +151,7 @@ static void serve_setattr(const void *argument)
         return;
     }
     if (S_ISDIR(attr.stat.st_mode)) {
-        echo_gate_note_own(request->ino, NULL);
+        echo_gate_note_own(request->ino, nullptr);
     }
     rc = fuse_reply_attr(ops_end(request->req), &attr.stat, 0);
     if (rc == 0 && !request->is_alias) {
@@ -182,7 +182,8 @@ void ops_setattr(fuse_req_t req,
                  .size = (uint64_t)stat->st_size,
                  .atime = stat->st_atim,
                  .mtime = stat->st_mtim,
-                 .file = truncates && fi != NULL ? ops_handle(fi) : NULL },
+                 .file =
+                     truncates && fi != nullptr ? ops_handle(fi) : nullptr },
     };
 
     if (ops_end_in_snapshot(req, node, -EROFS)) {

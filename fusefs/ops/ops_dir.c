@@ -63,7 +63,7 @@ void ops_opendir(fuse_req_t req, fuse_ino_t node, struct fuse_file_info *fi)
                         (struct fs_handle){ .ino = ops_ino(client, node),
                                             .is_directory = true,
                                             .object = dir },
-                        NULL, fi)) {
+                        nullptr, fi)) {
         fs_closedir(dir);
     }
 }
@@ -75,7 +75,7 @@ void ops_releasedir(fuse_req_t req, fuse_ino_t node, struct fuse_file_info *fi)
     if (!ops_end_in_snapshot(req, node, 0)) {
         ops_reply_error(req, 0);
         fs_closedir(dir);
-    } else if (dir != NULL) {
+    } else if (dir != nullptr) {
         fs_snapshot_closedir(dir);
     }
 }
@@ -113,7 +113,7 @@ static bool add_entry(void *context, const struct fs_dirent *dirent)
     char *end = listing->data + listing->length;
     size_t room = listing->size - listing->length;
     struct fuse_entry_param param =
-        dirent->entry != NULL
+        dirent->entry != nullptr
             ? ops_entry(listing->client, dirent->entry)
             : (struct fuse_entry_param){ .attr.st_ino = dirent->st_ino,
                                          .attr.st_mode = dirent->mode };
@@ -124,7 +124,7 @@ static bool add_entry(void *context, const struct fs_dirent *dirent)
                             (uint32_t)fuse_req_ctx(listing->req)->pid,
                             listing->directory, dirent->name)) {
         listing->hidden_offset = dirent->offset;
-        listing->hidden_ino = dirent->entry != NULL ? dirent->entry->ino : 0;
+        listing->hidden_ino = dirent->entry != nullptr ? dirent->entry->ino : 0;
         return true;
     }
     if (fs_versions_is_guarded_name(dirent->name)) {
@@ -140,7 +140,7 @@ static bool add_entry(void *context, const struct fs_dirent *dirent)
         return false;
     }
     listing->length += n;
-    if (dirent->entry != NULL) {
+    if (dirent->entry != nullptr) {
         listing->referenced[listing->n_referenced++] = dirent->entry->ino;
     }
     return true;
@@ -179,12 +179,13 @@ static void list(fuse_req_t req,
         .referenced = malloc(size), /* an entry is larger than its number */
     };
     void *dir = handles_get(fi->fh);
-    int rc = dir != NULL ? -ENOMEM : -ESTALE;
+    int rc = dir != nullptr ? -ENOMEM : -ESTALE;
 
     if (!ops_is_snapshot(req, node)) {
         listing.directory = ops_ino(listing.client, node);
     }
-    if (dir != NULL && listing.data != NULL && listing.referenced != NULL) {
+    if (dir != nullptr && listing.data != nullptr &&
+        listing.referenced != nullptr) {
         rc = ops_is_snapshot(req, node)
                  ? fs_snapshot_readdir(dir, (uint64_t)offset, plus, add_entry,
                                        &listing)

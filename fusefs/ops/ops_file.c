@@ -72,7 +72,7 @@ void ops_open(fuse_req_t req, fuse_ino_t node, struct fuse_file_info *fi)
         fi->direct_io = true;
     }
     if (!ops_reply_open(req, (struct fs_handle){ .ino = ino, .object = file },
-                        NULL, fi)) {
+                        nullptr, fi)) {
         fs_cache_cancel_open(file);
     }
 }
@@ -91,7 +91,7 @@ void ops_create(fuse_req_t req,
                      overlay_must_refuse((uint32_t)caller.pid, mode, fi->flags)
                  ? -EOPNOTSUPP
                  : fs_cache_create(&caller, ops_ino(caller.client, parent),
-                                   channel_is_tmpfile() ? NULL : name, mode,
+                                   channel_is_tmpfile() ? nullptr : name, mode,
                                    fi->flags, &created);
 
     if (rc != 0) {
@@ -148,14 +148,14 @@ void ops_read(fuse_req_t req,
     const struct fs_io io = decode_io(fi, size, offset);
     struct read_view view = { .n_iov = 0 };
     int rc = await_room(req);
-    char *data = rc == 0 ? malloc(size) : NULL;
+    char *data = rc == 0 ? malloc(size) : nullptr;
 
     (void)ops_begin(req);
     rc = rc != 0 ? rc : -ENOMEM;
     if (io.is_cached && !ops_is_snapshot(req, node)) {
         fs_cache_note_thread(ops_handle(fi), (uint32_t)fuse_req_ctx(req)->pid);
     }
-    if (data != NULL) {
+    if (data != nullptr) {
         rc = ops_is_snapshot(req, node)
                  ? fs_snapshot_read(handles_get(fi->fh), io.offset, size, data,
                                     &view)
@@ -244,7 +244,7 @@ void ops_write(fuse_req_t req,
     }
     data = intake_write_data(data);
     io.may_continue = may_continue(&io);
-    io.probe = io.is_writeback ? NULL : caller_system_call;
+    io.probe = io.is_writeback ? nullptr : caller_system_call;
     rc = fs_cache_write(&caller, ops_handle(fi), &io, data, reply_written);
     if (rc == -EDQUOT && io.is_writeback) {
         rc = write_allocated(&caller, ops_handle(fi), &io, data);
@@ -321,7 +321,7 @@ void ops_lseek(fuse_req_t req,
                struct fuse_file_info *fi)
 {
     struct client *client = ops_begin(req);
-    struct lseek_request request = { req, NULL, (uint64_t)offset, whence };
+    struct lseek_request request = { req, nullptr, (uint64_t)offset, whence };
     uint64_t found = 0;
     int rc;
 

@@ -91,7 +91,7 @@ static int admit(void *context,
 Gabion__SavedDamage *ops_save_damage(const struct ops_context *ops,
                                      struct arena *arena)
 {
-    Gabion__SavedDamage *saved = NULL;
+    Gabion__SavedDamage *saved = nullptr;
 
     if (ops_has_damage(ops)) {
         saved = SAVED_NEW(arena, saved_damage);
@@ -111,7 +111,7 @@ int ops_save(struct ops_context *ops,
     alias_save(arena, saved);
     saved->damage = ops_save_damage(ops, arena);
     intake_save(ops->channel.intake, arena, saved);
-    saved->has_unknown_inodes = ops->channel.admit != NULL;
+    saved->has_unknown_inodes = ops->channel.admit != nullptr;
     saved->has_unreported_loss = ops->n_losses_reported < ops_n_losses(ops);
     return rc;
 }
@@ -145,9 +145,9 @@ int ops_load(struct ops_context *ops,
     }
     ops->n_losses_reported = ops_n_losses(ops);
     ops->has_inherited_loss = saved->has_unreported_loss;
-    ops->channel.admit = saved->has_unknown_inodes ? admit : NULL;
+    ops->channel.admit = saved->has_unknown_inodes ? admit : nullptr;
     ops->channel.admit_context = ops;
-    if (saved->damage != NULL) {
+    if (saved->damage != nullptr) {
         errmsg_set(&ops->damage, "%s", saved->damage->reason);
         ops->channel.refuses_changes = true;
         ledger_put(ops->ledger, LEDGER_KEY(LEDGER_DAMAGE, 0, 0),

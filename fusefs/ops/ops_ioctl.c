@@ -112,7 +112,7 @@ static void set_flags(const void *argument)
     if (rc != 0) {
         ops_reply_error(request->req, rc);
     } else {
-        (void)fuse_reply_ioctl(ops_end(request->req), 0, NULL, 0);
+        (void)fuse_reply_ioctl(ops_end(request->req), 0, nullptr, 0);
     }
 }
 

@@ -182,7 +182,7 @@ void ops_mkdir(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode)
                             &entry);
 
     if (note_change(req, parent, name, rc) == 0) {
-        echo_gate_note_own(entry.ino, NULL);
+        echo_gate_note_own(entry.ino, nullptr);
     }
     if (rc == 0 && alias_is(parent)) { /* or the kernel would have to move it */
         rc = make_alias(caller.client, &entry);
@@ -299,7 +299,7 @@ void ops_rename(fuse_req_t req,
         echo_gate_note_own(fs_known_at(caller.client,
                                        ops_ino(caller.client, new_parent),
                                        new_name),
-                           NULL);
+                           nullptr);
     }
     ops_reply_error(req, note_change(req, new_parent, new_name, rc));
 }

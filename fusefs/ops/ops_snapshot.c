@@ -29,7 +29,7 @@ void ops_snapshot_open(fuse_req_t req,
                        uint64_t id,
                        struct fuse_file_info *fi)
 {
-    struct file *file = NULL;
+    struct file *file = nullptr;
     int rc = (fi->flags & (O_ACCMODE | O_TRUNC)) == O_RDONLY ? 0 : -EROFS;
 
     if (rc == 0 && (fi->flags & FS_OPEN_EXEC) != 0) {
@@ -49,7 +49,7 @@ void ops_snapshot_open(fuse_req_t req,
     fi->keep_cache = true;
     fi->noflush = true;
     if (!ops_reply_open(req, (struct fs_handle){ .ino = id, .object = file },
-                        NULL, fi)) {
+                        nullptr, fi)) {
         fs_snapshot_release(caller->client, id);
         fs_snapshot_close(file);
     }
@@ -73,7 +73,7 @@ void ops_snapshot_opendir(fuse_req_t req,
     if (!ops_reply_open(req,
                         (struct fs_handle){
                             .ino = id, .is_directory = true, .object = dir },
-                        NULL, fi)) {
+                        nullptr, fi)) {
         fs_snapshot_closedir(dir);
     }
 }

@@ -34,7 +34,7 @@ static struct fs_caller begin_with_name(fuse_req_t req, const char *name)
 
 static void reply_changed(fuse_req_t req, uint64_t ino, int rc)
 {
-    echo_gate_note_own(ino, NULL);
+    echo_gate_note_own(ino, nullptr);
     ops_reply_error(req, rc);
 }
 
@@ -116,7 +116,7 @@ static void upgrade(fuse_req_t req, uid_t uid, const char *rest, size_t size)
                 config_parse_uint(rest + 1, 0, INT_MAX, &fd) != 0)) {
         ops_reply_error(req, -ENODATA);
     } else if (size < sizeof(struct errmsg)) {
-        reply_value(req, 0, NULL, sizeof(struct errmsg), size);
+        reply_value(req, 0, nullptr, sizeof(struct errmsg), size);
     } else {
         ops->upgrade(ops->channel.context, req, *rest != '\0' ? (int)fd : -1);
     }
@@ -216,7 +216,7 @@ void ops_listxattr(fuse_req_t req, fuse_ino_t node, size_t size)
     size_t length = 0;
     int rc =
         fs_is_snapshot(ino)
-            ? fs_snapshot_getxattr(&caller, ino, NULL, list, &length)
+            ? fs_snapshot_getxattr(&caller, ino, nullptr, list, &length)
             : fs_listxattr(&caller, ino, list,
                            size < sizeof list ? size : sizeof list, &length);
 

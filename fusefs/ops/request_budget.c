@@ -34,12 +34,12 @@ int request_budget_new(uint64_t limit,
 {
     struct request_budget *budget = calloc(1, sizeof *budget);
 
-    if (budget == NULL) {
+    if (budget == nullptr) {
         return -ENOMEM;
     }
     budget->limit = limit;
     budget->stall_ms = stall_ms;
-    (void)pthread_mutex_init(&budget->lock, NULL);
+    (void)pthread_mutex_init(&budget->lock, nullptr);
     clock_cond_init(&budget->reader_may_go);
     clock_cond_init(&budget->read_ended);
     TAILQ_INIT(&budget->queue);
@@ -49,7 +49,7 @@ int request_budget_new(uint64_t limit,
 
 void request_budget_free(struct request_budget *budget)
 {
-    if (budget != NULL) {
+    if (budget != nullptr) {
         assert(TAILQ_EMPTY(&budget->queue));
         (void)pthread_cond_destroy(&budget->read_ended);
         (void)pthread_cond_destroy(&budget->reader_may_go);
@@ -64,7 +64,7 @@ static void wake_locked(struct request_budget *budget)
 {
     const struct request_share *first = TAILQ_FIRST(&budget->queue);
 
-    if (first != NULL && first->turn != NULL) {
+    if (first != nullptr && first->turn != nullptr) {
         (void)pthread_cond_signal(first->turn);
     }
     if (budget->n_reading == 0) {
@@ -163,7 +163,7 @@ void request_budget_await_reading(struct request_budget *budget,
     while (!has_room_locked(budget, size) && n_releases == budget->n_releases &&
            wait_for_room_locked(budget)) {
     }
-    (void)pthread_setcancelstate(cancel_state, NULL);
+    (void)pthread_setcancelstate(cancel_state, nullptr);
     share->is_over = !has_room_locked(budget, size);
     if (!share->is_over && budget->n_reading > 0) {
         budget->stalled_ms = 0;
@@ -251,7 +251,7 @@ bool request_budget_await_write(struct request_budget *budget,
     while (!has_turn_locked(budget, share, size) &&
            clock_cond_wait(&turn, &budget->lock, until_ms)) {
     }
-    share->turn = NULL;
+    share->turn = nullptr;
     (void)pthread_cond_destroy(&turn);
     if (!has_turn_locked(budget, share, size)) {
         return false;

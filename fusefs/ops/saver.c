@@ -78,7 +78,7 @@ void saver_init(struct saver *saver,
                 struct ledger *ledger)
 {
     *saver = (struct saver){ .client = client, .ledger = ledger };
-    (void)pthread_mutex_init(&saver->lock, NULL);
+    (void)pthread_mutex_init(&saver->lock, nullptr);
     clock_cond_init(&saver->done);
 }
 

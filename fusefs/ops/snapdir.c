@@ -46,9 +46,9 @@ struct words {
 /* The last occurrence of `name` as a whole component, or NULL. */
 static const char *find_component(const char *path, const char *name)
 {
-    const char *found = NULL;
+    const char *found = nullptr;
 
-    for (const char *at = path; (at = strstr(at, name)) != NULL; at++) {
+    for (const char *at = path; (at = strstr(at, name)) != nullptr; at++) {
         char next = at[strlen(name)];
 
         if ((at == path || at[-1] == '/' || at[-1] == '=') &&
@@ -77,17 +77,17 @@ static bool read_words(uint32_t thread, struct words *ret_words)
 {
     FILE *file = process_open((pid_t)thread, "cmdline");
     FILE *copy = open_memstream(&ret_words->text, &ret_words->size);
-    bool is_read = file != NULL && copy != NULL;
+    bool is_read = file != nullptr && copy != nullptr;
     char piece[4096];
     size_t n;
 
     while (is_read && (n = fread(piece, 1, sizeof piece, file)) > 0) {
         is_read = fwrite(piece, 1, n, copy) == n;
     }
-    if (file != NULL) {
+    if (file != nullptr) {
         (void)fclose(file);
     }
-    return copy != NULL && fclose(copy) == 0 && is_read;
+    return copy != nullptr && fclose(copy) == 0 && is_read;
 }
 
 /* `valued` lists the program's options whose value may be the next word. */
@@ -103,7 +103,7 @@ static const char *find_destination(const struct words *words,
                                     const char *const *valued)
 {
     const char *previous = "";
-    const char *last = NULL;
+    const char *last = nullptr;
     size_t n_operands = 0;
 
     FOR_EACH_ARGUMENT(word, words)
@@ -124,7 +124,7 @@ static bool has_target_option(const struct words *words)
         bool is_short = word[0] == '-' && word[1] != '-';
 
         if (text_starts_with(word, "--t") ||
-            (is_short && strchr(word, 't') != NULL)) {
+            (is_short && strchr(word, 't') != nullptr)) {
             return true;
         }
     }
@@ -136,7 +136,7 @@ static bool has_target_option(const struct words *words)
 static bool coreutils_reads(const struct words *words,
                             const struct caller_path *path)
 {
-    static const char *const valued[] = { "-S", "-g", "-m", "-o", NULL };
+    static const char *const valued[] = { "-S", "-g", "-m", "-o", nullptr };
     const char *destination =
         has_target_option(words) ? "" : find_destination(words, valued);
     const char *previous = "";
@@ -200,7 +200,7 @@ static bool works_in_snapshot(const struct lookup *lookup)
     char top[PATH_MAX];
 
     return caller_directory(lookup->thread, top) &&
-           find_component(top, lookup->name) != NULL;
+           find_component(top, lookup->name) != nullptr;
 }
 
 /* Whether the receiver has yet to enter a destination that lies in a snapshot,
@@ -208,7 +208,7 @@ static bool works_in_snapshot(const struct lookup *lookup)
 static bool follows_destination(const struct lookup *lookup,
                                 const char *destination)
 {
-    return find_component(destination, lookup->name) != NULL &&
+    return find_component(destination, lookup->name) != nullptr &&
            !works_in_snapshot(lookup);
 }
 
@@ -250,7 +250,7 @@ static bool may_make_name(const struct lookup *lookup,
 {
     return ends_with_name(destination, lookup->name) ||
            (has_option(words, "--mkpath") &&
-            find_component(destination, lookup->name) != NULL);
+            find_component(destination, lookup->name) != nullptr);
 }
 
 /* rsync examines each component of a path on its own, so only the role of the
@@ -271,7 +271,7 @@ static bool rsync_reads(const struct lookup *lookup, const struct words *words)
                                           "--stop-at",    "--rsync-path",
                                           "--usermap",    "--address",
                                           "--backup-dir", "--log-file-format",
-                                          "--suffix",     NULL };
+                                          "--suffix",     nullptr };
     const char *destination = find_destination(words, valued);
     const char *previous = "";
     bool names_source = false;
@@ -284,7 +284,7 @@ static bool rsync_reads(const struct lookup *lookup, const struct words *words)
     }
     FOR_EACH_ARGUMENT(word, words)
     {
-        bool has_name = find_component(word, lookup->name) != NULL;
+        bool has_name = find_component(word, lookup->name) != nullptr;
         bool is_source =
             word != destination && is_operand(word, previous, valued);
 
@@ -312,15 +312,15 @@ static bool may_name_it(const struct lookup *lookup, const char *operand)
     const char *found = find_component(lookup->path.text, lookup->name);
     size_t length;
 
-    if (at == NULL || at == operand || at[-1] != '/') {
-        return at != NULL;
+    if (at == nullptr || at == operand || at[-1] != '/') {
+        return at != nullptr;
     }
     for (length = 1; at - length > operand && *(at - length - 1) != '/';) {
         length++;
     }
     return strspn(at - length, "./") >= length ||
-           memchr(at - length, ':', length) != NULL ||
-           memchr(at - length, '=', length) != NULL ||
+           memchr(at - length, ':', length) != nullptr ||
+           memchr(at - length, '=', length) != nullptr ||
            ((size_t)(found - lookup->path.text) >= length &&
             memcmp(found - length, at - length, length) == 0);
 }
@@ -329,9 +329,9 @@ static bool may_name_it(const struct lookup *lookup, const char *operand)
  * reads a snapshot only if its working directory or an operand has the name. */
 static bool rclone_reads(const struct lookup *lookup, const struct words *words)
 {
-    static const char *const valued[] = { NULL };
+    static const char *const valued[] = { nullptr };
     static const char *const copiers[] = { "copy",   "copyto", "move",
-                                           "moveto", "sync",   NULL };
+                                           "moveto", "sync",   nullptr };
     const char *destination = find_destination(words, valued);
     bool is_copy = false;
 
@@ -349,9 +349,9 @@ static bool rclone_reads(const struct lookup *lookup, const struct words *words)
 static bool checks_destination(const struct lookup *lookup)
 {
     static const char *const coreutils[] = { "cp", "mv", "ln", "install",
-                                             NULL };
+                                             nullptr };
     char program[CALLER_PROGRAM_SIZE];
-    struct words words = { .text = NULL };
+    struct words words = { .text = nullptr };
     bool checks;
 
     caller_program(lookup->thread, program);
@@ -393,7 +393,7 @@ bool snapdir_gives_way(uint32_t thread, uint64_t parent, const char *name)
     if (runs(thread, "rsync") && !caller_has_forked_child(thread)) {
         (void)has_passed(&lookup, thread, true);
     }
-    return find_component(lookup.path.text, name) != NULL &&
+    return find_component(lookup.path.text, name) != nullptr &&
            ((lookup.path.is_created && runs(thread, "tar")) ||
             (runs(thread, "rclone") && checks_destination(&lookup)));
 }

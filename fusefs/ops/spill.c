@@ -32,20 +32,20 @@ int spill_new(spill_opener *open_file, void *context, struct spill **ret_spill)
 {
     struct spill *spill = calloc(1, sizeof *spill);
 
-    if (spill == NULL) {
+    if (spill == nullptr) {
         return -ENOMEM;
     }
     random_fill(&spill->key, sizeof spill->key);
     spill->open_file = open_file;
     spill->context = context;
-    (void)pthread_mutex_init(&spill->lock, NULL);
+    (void)pthread_mutex_init(&spill->lock, nullptr);
     *ret_spill = spill;
     return 0;
 }
 
 void spill_free(struct spill *spill)
 {
-    if (spill != NULL) {
+    if (spill != nullptr) {
         assert(spill->n_places == 0);
         cipher_key_wipe(&spill->key);
         (void)pthread_mutex_destroy(&spill->lock);
@@ -81,7 +81,7 @@ static int write_parts(const struct spill *spill,
                        size_t size)
 {
     uint8_t *part = malloc(PART_SIZE);
-    int rc = part != NULL ? 0 : -ENOMEM;
+    int rc = part != nullptr ? 0 : -ENOMEM;
 
     for (size_t done = 0; rc == 0 && done < size; done += PART_SIZE) {
         size_t length = MIN(size - done, PART_SIZE);

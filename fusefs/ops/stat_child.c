@@ -92,7 +92,7 @@ static void look_up(pid_t process, int pipe)
     }
     (void)snprintf(path, sizeof path, "/proc/%d/root%s", process, lookup.path);
     for (int i = 0; i < (lookup.is_repeated ? REPEATS : 1); i++) {
-        (void)poll(NULL, 0, lookup.is_repeated ? 1 << i : 0);
+        (void)poll(nullptr, 0, lookup.is_repeated ? 1 << i : 0);
         (void)statx(AT_FDCWD, path, AT_STATX_FORCE_SYNC | AT_NO_AUTOMOUNT,
                     STATX_MODE, &unused);
     }
@@ -109,7 +109,7 @@ static void *run_job(void *argument)
         refresh(job->fds[JOB_FILE]);
     }
     end_job(job);
-    return NULL;
+    return nullptr;
 }
 
 void stat_child_run(void)
@@ -119,11 +119,11 @@ void stat_child_run(void)
         struct companion_message *job = malloc(sizeof *job);
         pthread_t thread;
 
-        if (job == NULL || !companion_receive(STDIN_FILENO, 0, job)) {
+        if (job == nullptr || !companion_receive(STDIN_FILENO, 0, job)) {
             _exit(0);
         }
         if (job->n_fds == JOB_FDS &&
-            pthread_create(&thread, NULL, run_job, job) == 0) {
+            pthread_create(&thread, nullptr, run_job, job) == 0) {
             (void)pthread_detach(thread);
         } else {
             end_job(job);
@@ -140,7 +140,7 @@ static bool start_child_locked(void)
 
     if (child_socket >= 0) {
         (void)close(child_socket);
-        (void)waitpid(child_pid, NULL, WNOHANG);
+        (void)waitpid(child_pid, nullptr, WNOHANG);
         child_socket = -1;
     }
     if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, pair) != 0) {

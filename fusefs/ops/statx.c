@@ -66,5 +66,5 @@ void ops_reply_alias_statx(void *req, int rc, const struct fs_attr *attr)
     ops_reply_statx(req, rc,
                     rc == 0 ? &(struct fs_attr){ .stat = attr->stat,
                                                  .birth_ns = attr->birth_ns }
-                            : NULL);
+                            : nullptr);
 }

@@ -235,7 +235,8 @@ static int spawn(struct sync_gate *gate)
     int pair[2];
     int rc;
 
-    if (gate->child.pid != 0 && waitpid(gate->child.pid, NULL, WNOHANG) == 0) {
+    if (gate->child.pid != 0 &&
+        waitpid(gate->child.pid, nullptr, WNOHANG) == 0) {
         return -EBUSY;
     }
     gate->child.pid = 0;
@@ -298,10 +299,10 @@ static void end_child(struct sync_gate *gate)
         (void)kill(child->pid, SIGKILL);
     }
     while (child->pid != 0 && clock_mono_ms() < deadline_ms) {
-        if (waitpid(child->pid, NULL, WNOHANG) != 0) {
+        if (waitpid(child->pid, nullptr, WNOHANG) != 0) {
             child->pid = 0;
         } else {
-            (void)poll(NULL, 0, 1);
+            (void)poll(nullptr, 0, 1);
         }
     }
 }
@@ -393,9 +394,9 @@ static void *run(void *context)
 
     (void)pthread_setname_np(pthread_self(), "gate");
     (void)sigfillset(&all);
-    (void)pthread_sigmask(SIG_BLOCK, &all, NULL);
+    (void)pthread_sigmask(SIG_BLOCK, &all, nullptr);
     rc = gate->config.is_lazy ? -EROFS : begin_child(gate);
-    if (gate->config.tested != NULL) {
+    if (gate->config.tested != nullptr) {
         gate->config.tested(gate->config.context);
     }
     for (;;) {
@@ -410,7 +411,7 @@ static void *run(void *context)
         gate->is_wanted = gate->is_lost;
         (void)pthread_mutex_unlock(&gate->lock);
         if (!await_need(gate)) {
-            return NULL;
+            return nullptr;
         }
         rc = begin_child(gate);
     }
@@ -422,14 +423,14 @@ int sync_gate_new(struct ops_context *ops, struct sync_gate **ret_gate)
 {
     struct sync_gate *gate = calloc(1, sizeof *gate);
 
-    if (gate == NULL) {
+    if (gate == nullptr) {
         return -ENOMEM;
     }
     gate->ops = ops;
     gate->wake_fd = gate->socket = -1;
     gate_nodes_init(&gate->nodes, ops);
-    (void)pthread_mutex_init(&gate->stopping, NULL);
-    (void)pthread_mutex_init(&gate->lock, NULL);
+    (void)pthread_mutex_init(&gate->stopping, nullptr);
+    (void)pthread_mutex_init(&gate->lock, nullptr);
     clock_cond_init(&gate->changed);
     *ret_gate = gate;
     return 0;
@@ -438,7 +439,7 @@ int sync_gate_new(struct ops_context *ops, struct sync_gate **ret_gate)
 void sync_gate_free(struct sync_gate *gate)
 {
     sync_gate_stop(gate);
-    if (gate != NULL && gate->wake_fd >= 0) {
+    if (gate != nullptr && gate->wake_fd >= 0) {
         (void)close(gate->wake_fd);
     }
     free(gate);
@@ -453,7 +454,7 @@ int sync_gate_start(struct sync_gate *gate,
     assert(gate->wake_fd < 0);
     gate->config = *config;
     gate->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-    rc = gate->wake_fd >= 0 ? -pthread_create(&gate->thread, NULL, run, gate)
+    rc = gate->wake_fd >= 0 ? -pthread_create(&gate->thread, nullptr, run, gate)
                             : -errno;
     gate->has_thread = rc == 0;
     gate->state = rc != 0 ? UNUSED : config->is_lazy ? DOWN : STARTING;
@@ -466,7 +467,7 @@ void sync_gate_stop(struct sync_gate *gate)
 {
     bool has_thread;
 
-    if (gate == NULL) {
+    if (gate == nullptr) {
         return;
     }
     LOCK_GUARD(&gate->stopping);
@@ -477,7 +478,7 @@ void sync_gate_stop(struct sync_gate *gate)
     (void)pthread_mutex_unlock(&gate->lock);
     if (has_thread) {
         (void)eventfd_write(gate->wake_fd, 1);
-        (void)pthread_join(gate->thread, NULL);
+        (void)pthread_join(gate->thread, nullptr);
     }
 }
 
@@ -508,12 +509,12 @@ bool sync_gate_intercept(struct sync_gate *gate, struct fuse_in_header *header)
 {
     int cancel_state;
 
-    if (gate == NULL) {
+    if (gate == nullptr) {
         return false;
     }
     (void)pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &cancel_state);
     last_request = gate_nodes_intercept(&gate->nodes, header);
-    (void)pthread_setcancelstate(cancel_state, NULL);
+    (void)pthread_setcancelstate(cancel_state, nullptr);
     if (sync_gate_is_visit()) {
         header->opcode = FUSE_SYNCFS;
         header->nodeid = FUSE_ROOT_ID;
@@ -524,7 +525,7 @@ bool sync_gate_intercept(struct sync_gate *gate, struct fuse_in_header *header)
 
 bool sync_gate_is_busy(struct sync_gate *gate)
 {
-    return gate != NULL && gate_nodes_are_busy(&gate->nodes);
+    return gate != nullptr && gate_nodes_are_busy(&gate->nodes);
 }
 
 static void await_armed_locked(struct sync_gate *gate)
@@ -579,14 +580,14 @@ static void save_now(struct ops_context *ops)
 
 void sync_gate_cover(struct sync_gate *gate, bool is_write, bool may_wait)
 {
-    if (gate != NULL && note_change(gate, is_write, may_wait)) {
+    if (gate != nullptr && note_change(gate, is_write, may_wait)) {
         save_now(gate->ops);
     }
 }
 
 void sync_gate_note_release(struct sync_gate *gate)
 {
-    if (gate == NULL) {
+    if (gate == nullptr) {
         return;
     }
     LOCK_GUARD(&gate->lock);

@@ -64,7 +64,7 @@ static bool reply(const struct gate_nodes *nodes,
 
 static void reply_code(const struct gate_nodes *nodes, uint64_t unique, int rc)
 {
-    (void)reply(nodes, unique, rc, NULL, 0);
+    (void)reply(nodes, unique, rc, nullptr, 0);
 }
 
 static void reply_open(const struct gate_nodes *nodes,
@@ -84,7 +84,7 @@ static void reply_mapped_entry(struct gate_nodes *nodes,
                                const struct fuse_in_header *header)
 {
     struct client *client = nodes->ops->client;
-    uint64_t node = strtoull((const char *)(header + 1), NULL, 10);
+    uint64_t node = strtoull((const char *)(header + 1), nullptr, 10);
     struct fuse_entry_out out = { .nodeid = node, .attr.mode = S_IFREG };
     struct fs_known known;
 
@@ -270,7 +270,7 @@ enum gate_request gate_nodes_intercept(struct gate_nodes *nodes,
 void gate_nodes_init(struct gate_nodes *nodes, struct ops_context *ops)
 {
     *nodes = (struct gate_nodes){ .ops = ops, .socket = -1 };
-    (void)pthread_mutex_init(&nodes->lock, NULL);
+    (void)pthread_mutex_init(&nodes->lock, nullptr);
 }
 
 void gate_nodes_set_token(struct gate_nodes *nodes, uint64_t token)

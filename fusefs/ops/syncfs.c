@@ -38,7 +38,7 @@ static int make_durable(struct ops_context *ops,
             ledger_sync_journal(ops->ledger) == 0) {
             rc = 0;
         } else if ((is_overdue && ops_is_interrupted()) ||
-                   (rc == -EINPROGRESS && gate != NULL &&
+                   (rc == -EINPROGRESS && gate != nullptr &&
                     sync_gate_is_closing(gate))) {
             rc = -EINTR;
         }
@@ -51,7 +51,7 @@ static int make_durable(struct ops_context *ops,
 
 int ops_make_durable(struct ops_context *ops, struct errmsg *msg)
 {
-    return make_durable(ops, NULL, msg);
+    return make_durable(ops, nullptr, msg);
 }
 
 static bool is_own_child(pid_t pid)

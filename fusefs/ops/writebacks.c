@@ -131,7 +131,7 @@ static struct entry *find_doubt_locked(const struct writebacks *table,
 {
     struct entry *doubt = LIST_FIRST(&table->doubts);
 
-    while (doubt != NULL &&
+    while (doubt != nullptr &&
            (doubt->node != node || doubt->is_probed != is_probed)) {
         doubt = LIST_NEXT(doubt, link);
     }
@@ -149,7 +149,7 @@ static void end_probed_locked(struct writebacks *table, uint64_t node)
 {
     struct entry *doubt = find_doubt_locked(table, node, true);
 
-    if (doubt != NULL) {
+    if (doubt != nullptr) {
         end_doubt_locked(table, doubt);
     }
 }
@@ -158,10 +158,10 @@ static bool has_prober_locked(const struct writebacks *table, uint64_t node)
 {
     const struct prober *prober = LIST_FIRST(&table->probers);
 
-    while (prober != NULL && prober->node != node) {
+    while (prober != nullptr && prober->node != node) {
         prober = LIST_NEXT(prober, link);
     }
-    return prober != NULL;
+    return prober != nullptr;
 }
 
 /* The lock is released meanwhile. */
@@ -182,7 +182,7 @@ static void doubt_locked(struct writebacks *table, struct entry *writeback)
     struct prober self = { .node = writeback->node };
     struct entry *doubt = find_doubt_locked(table, self.node, false);
 
-    if (doubt != NULL) {
+    if (doubt != nullptr) {
         assert(has_prober_locked(table, self.node));
         doubt->serial = MIN(doubt->serial, writeback->serial);
         free(writeback);
@@ -194,7 +194,7 @@ static void doubt_locked(struct writebacks *table, struct entry *writeback)
         return;
     }
     LIST_INSERT_HEAD(&table->probers, &self, link);
-    while ((doubt = find_doubt_locked(table, self.node, false)) != NULL) {
+    while ((doubt = find_doubt_locked(table, self.node, false)) != nullptr) {
         doubt->is_probed = true;
         probe_locked(table, self.node);
         end_probed_locked(table, self.node);
@@ -259,7 +259,7 @@ static void dispel_locked(struct writebacks *table,
 {
     struct entry *next;
 
-    for (struct entry *doubt = LIST_FIRST(&table->doubts); doubt != NULL;
+    for (struct entry *doubt = LIST_FIRST(&table->doubts); doubt != nullptr;
          doubt = next) {
         next = LIST_NEXT(doubt, link);
         if (doubt->node == locked_node(header) ||
@@ -312,15 +312,15 @@ int writebacks_add(struct writebacks *table,
                    bool is_change)
 {
     const struct fuse_write_in *write =
-        header->opcode == FUSE_WRITE ? (const void *)(header + 1) : NULL;
+        header->opcode == FUSE_WRITE ? (const void *)(header + 1) : nullptr;
     bool is_writeback =
-        write != NULL && (write->write_flags & FUSE_WRITE_CACHE) != 0;
+        write != nullptr && (write->write_flags & FUSE_WRITE_CACHE) != 0;
     bool is_transfer =
         header->opcode == FUSE_READ ||
-        (write != NULL && !is_writeback && (write->flags & O_DIRECT) != 0);
+        (write != nullptr && !is_writeback && (write->flags & O_DIRECT) != 0);
     struct entry *entry;
 
-    if (table == NULL) {
+    if (table == nullptr) {
         return 0;
     }
     added = (struct call){
@@ -340,7 +340,7 @@ int writebacks_add(struct writebacks *table,
         return 0;
     }
     entry = malloc(sizeof *entry);
-    if (entry == NULL) {
+    if (entry == nullptr) {
         return -ENOMEM;
     }
     LOCK_GUARD(&table->lock);
@@ -361,15 +361,15 @@ void writebacks_remove(struct writebacks *table, uint64_t unique)
 {
     struct entry *entry;
 
-    if (table == NULL) {
+    if (table == nullptr) {
         return;
     }
     LOCK_GUARD(&table->lock);
     entry = LIST_FIRST(&table->entries);
-    while (entry != NULL && entry->unique != unique) {
+    while (entry != nullptr && entry->unique != unique) {
         entry = LIST_NEXT(entry, link);
     }
-    if (entry == NULL) {
+    if (entry == nullptr) {
         return;
     }
     LIST_REMOVE(entry, link);
@@ -511,7 +511,7 @@ void writebacks_await(struct writebacks *table)
     const struct call call = added;
 
     added.scope = SCOPE_NONE;
-    if (table == NULL || call.scope == SCOPE_NONE ||
+    if (table == nullptr || call.scope == SCOPE_NONE ||
         !table->config.may_be_mapped(
             table->config.context, call.scope == SCOPE_NODE ? call.node : 0)) {
         return;
@@ -540,7 +540,7 @@ void writebacks_await(struct writebacks *table)
 
 void writebacks_stop(struct writebacks *table)
 {
-    if (table == NULL) {
+    if (table == nullptr) {
         return;
     }
     LOCK_GUARD(&table->lock);
@@ -552,7 +552,7 @@ void writebacks_stop(struct writebacks *table)
 
 bool writebacks_need_readers(struct writebacks *table)
 {
-    if (table == NULL) {
+    if (table == nullptr) {
         return false;
     }
     LOCK_GUARD(&table->lock);
@@ -566,13 +566,13 @@ int writebacks_new(const struct writebacks_config *config,
 {
     struct writebacks *table = calloc(1, sizeof *table);
 
-    assert(config->n_slots > 0 && config->intake != NULL);
-    if (table == NULL) {
+    assert(config->n_slots > 0 && config->intake != nullptr);
+    if (table == nullptr) {
         return -ENOMEM;
     }
     table->config = *config;
     table->n_slots_used = config->n_slots; /* by an earlier process */
-    (void)pthread_mutex_init(&table->lock, NULL);
+    (void)pthread_mutex_init(&table->lock, nullptr);
     clock_cond_init(&table->removed);
     *ret_table = table;
     return 0;
@@ -580,7 +580,7 @@ int writebacks_new(const struct writebacks_config *config,
 
 void writebacks_free(struct writebacks *table)
 {
-    if (table == NULL) {
+    if (table == nullptr) {
         return;
     }
     assert(table->n_probes == 0);

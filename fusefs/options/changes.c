@@ -39,7 +39,7 @@ bool changes_are_possible(const char *name)
         "nostrictatime",
         "diratime",
         "nodiratime",
-        NULL,
+        nullptr,
     };
 
     return text_is_among(name, names);
@@ -78,18 +78,18 @@ int changes_apply(struct options *options,
         return 0;
     }
     rest = arena_strdup(&arena, changes);
-    while (rc == 0 && rest != NULL && *rest != '\0') {
+    while (rc == 0 && rest != nullptr && *rest != '\0') {
         char *value = strsep(&rest, "\n");
         const char *name = strsep(&value, "=");
 
-        rc = value != NULL && changes_are_possible(name)
-                 ? store(options, option_list_find(name, NULL), value)
+        rc = value != nullptr && changes_are_possible(name)
+                 ? store(options, option_list_find(name, nullptr), value)
                  : -EINVAL;
     }
     arena_close(&arena);
     free(options->description);
     options->description = option_list_describe(options);
-    rc = rc == 0 && options->description == NULL ? -ENOMEM : rc;
+    rc = rc == 0 && options->description == nullptr ? -ENOMEM : rc;
     if (rc != 0) {
         errmsg_set(msg, "cannot apply the options of a remount: %s",
                    err_text(rc));
@@ -108,17 +108,17 @@ const char *changes_read(pid_t thread, int fd, struct arena *arena)
 
     if (stat(arena_printf(arena, "/proc/%d/ns/mnt", thread), &theirs) != 0 ||
         stat("/proc/self/ns/mnt", &own) != 0 || theirs.st_ino != own.st_ino) {
-        return NULL;
+        return nullptr;
     }
     copy = open(arena_printf(arena, "/proc/%d/fd/%d", thread, fd),
                 O_RDONLY | O_NONBLOCK | O_CLOEXEC);
     if (copy < 0) {
-        return NULL;
+        return nullptr;
     }
     if (fcntl(copy, F_GET_SEALS) >= 0) {
         n = read(copy, text, XATTR_SIZE_MAX);
     }
     (void)close(copy);
     text[n > 0 ? n : 0] = '\0';
-    return n > 0 ? text : NULL;
+    return n > 0 ? text : nullptr;
 }

@@ -28,7 +28,7 @@ static bool has_entry(const char *path)
     FILE *file = fopen(path, "re");
     char first = '#';
 
-    if (file == NULL) {
+    if (file == nullptr) {
         return false;
     }
     while (first == '#' && fscanf(file, " %c%*[^\n]", &first) == 1) {
@@ -43,7 +43,7 @@ static bool has_nfs_exports(void)
     bool has = false;
 
     /* It expands no tilde. NOLINTNEXTLINE(concurrency-mt-unsafe) */
-    if (glob(EXPORT_TABLES, GLOB_BRACE, NULL, &tables) == 0) {
+    if (glob(EXPORT_TABLES, GLOB_BRACE, nullptr, &tables) == 0) {
         for (size_t i = 0; i < tables.gl_pathc && !has; i++) {
             has = has_entry(tables.gl_pathv[i]);
         }

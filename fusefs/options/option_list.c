@@ -18,7 +18,7 @@
 
 int option_list_append(char **list, const char *text)
 {
-    const char *old = *list != NULL ? *list : "";
+    const char *old = *list != nullptr ? *list : "";
     char *longer;
 
     if (asprintf(&longer, "%s%s%s", old, *old != '\0' ? "," : "", text) < 0) {
@@ -35,7 +35,7 @@ static int set_path(const struct setting_input *input)
 {
     const struct options *options = input->target;
 
-    return input->text[0] != '/' && options->directory != NULL
+    return input->text[0] != '/' && options->directory != nullptr
                ? setting_set_below(input, options->directory)
                : setting_set_text(input);
 }
@@ -53,11 +53,11 @@ static int set_identity(const struct setting_input *input)
         (void)setting_reset_text(input);
         return 0;
     }
-    if (input->text[0] == '/' || options->directory != NULL) {
+    if (input->text[0] == '/' || options->directory != nullptr) {
         return set_path(input);
     }
-    dir = getcwd(NULL, 0);
-    if (dir == NULL) {
+    dir = getcwd(nullptr, 0);
+    if (dir == nullptr) {
         errmsg_set(input->msg, "cannot resolve the relative path '%s': %s",
                    input->text, err_text(errno));
         return -EINVAL;
@@ -71,7 +71,7 @@ static int set_name(const struct setting_input *input)
 {
     const ProtobufCBinaryData name = wire_text(input->text);
 
-    return validate_name(&name, NULL) == 0
+    return validate_name(&name, nullptr) == 0
                ? setting_set_text(input)
                : setting_refuse(input, "a valid name of a directory");
 }
@@ -163,7 +163,8 @@ static int pass_to_kernel(const struct setting_input *input)
     int rc;
 
     if (asprintf(&text, "%s%s%s", input->setting->name,
-                 value != NULL ? "=" : "", value != NULL ? value : "") < 0) {
+                 value != nullptr ? "=" : "",
+                 value != nullptr ? value : "") < 0) {
         return -ENOMEM;
     }
     rc = option_list_append(&options->mount_flags, text);
@@ -198,7 +199,7 @@ static int refuse_owner(const struct setting_input *input)
 /* clang-format off */
 #define SETTING_TARGET struct options
 static const struct setting conf_rows[] = {
-    SETTING_TEXT("identity", client.identity, set_identity, "FILE", NULL,
+    SETTING_TEXT("identity", client.identity, set_identity, "FILE", nullptr,
         "client key and certificate, from 'gabion client add'; by default "
         "/etc/gabion/" MOUNT_SOURCE_IDENTITY " if it is readable and a node "
         "is not on loopback. With 'none', only nodes on loopback that do "
@@ -258,18 +259,18 @@ static const struct setting conf_rows[] = {
         "with ptrace(2); with 'no' they can make a suspend fail"),
     SETTING_CHOICE("log_level", log_level, setting_log_level, "info",
         "error, warn, info or debug"),
-    SETTING_TEXT("log_file", log_file, set_path, "FILE", NULL,
+    SETTING_TEXT("log_file", log_file, set_path, "FILE", nullptr,
         "log to FILE instead of syslog"),
 };
 
-#define KERNEL(key, form) SETTING_OTHER(key, pass_to_kernel, form, NULL, NULL)
+#define KERNEL(key, form) SETTING_OTHER(key, pass_to_kernel, form, nullptr, nullptr)
 
 static const struct setting mount_rows[] = {
-    SETTING_TEXT("pid_file", pid_file, set_path, "FILE", NULL,
+    SETTING_TEXT("pid_file", pid_file, set_path, "FILE", nullptr,
         "write the process id to FILE"),
-    SETTING_TEXT("conf", conf, set_path, "FILE", NULL,
+    SETTING_TEXT("conf", conf, set_path, "FILE", nullptr,
         "read default options from FILE instead of " OPTIONS_DEFAULT_CONF),
-    SETTING_TEXT("snapshot", client.snapshot, set_name, "NAME", NULL,
+    SETTING_TEXT("snapshot", client.snapshot, set_name, "NAME", nullptr,
         "mount SUBDIR as it is in this snapshot, read-only"),
     SETTING_WORD("nosharecache", nosharecache, true,
         "use a client of its own, even if another mount of this machine shows "
@@ -293,28 +294,28 @@ static const struct setting mount_rows[] = {
         "do not warn if the mount point is not empty"),
 
     /* These have their usual meaning. */
-    SETTING_WORD("soft", client.hard, false, NULL),
-    SETTING_WORD("allow_other", allow_other, true, NULL),
-    SETTING_WORD("remount", remount, true, NULL),
-    SETTING_WORD("nosymfollow", nosymfollow, true, NULL),
-    SETTING_WORD("symfollow", nosymfollow, false, NULL),
-    SETTING_OTHER("uid", refuse_owner, "ID", NULL, NULL),
-    SETTING_OTHER("gid", refuse_owner, "ID", NULL, NULL),
-    SETTING_WORD("ro", client.read_only, true, NULL),
-    SETTING_WORD("rw", client.read_only, false, NULL),
-    SETTING_WORD("async", client.sync_data, false, NULL),
-    { "noatime", set_noatime, NULL, NULL,
+    SETTING_WORD("soft", client.hard, false, nullptr),
+    SETTING_WORD("allow_other", allow_other, true, nullptr),
+    SETTING_WORD("remount", remount, true, nullptr),
+    SETTING_WORD("nosymfollow", nosymfollow, true, nullptr),
+    SETTING_WORD("symfollow", nosymfollow, false, nullptr),
+    SETTING_OTHER("uid", refuse_owner, "ID", nullptr, nullptr),
+    SETTING_OTHER("gid", refuse_owner, "ID", nullptr, nullptr),
+    SETTING_WORD("ro", client.read_only, true, nullptr),
+    SETTING_WORD("rw", client.read_only, false, nullptr),
+    SETTING_WORD("async", client.sync_data, false, nullptr),
+    { "noatime", set_noatime, nullptr, nullptr,
       SETTING_INTEGER(SETTING_TARGET, client.atime, ATIME_NONE), .min = 0 },
-    SETTING_WORD("atime", client.atime, ATIME_RELATIVE, NULL),
-    SETTING_WORD("relatime", client.atime, ATIME_RELATIVE, NULL),
-    SETTING_WORD("norelatime", client.atime, ATIME_RELATIVE, NULL),
-    SETTING_WORD("strictatime", client.atime, ATIME_STRICT, NULL),
-    SETTING_WORD("nostrictatime", client.atime, ATIME_RELATIVE, NULL),
-    SETTING_WORD("diratime", client.nodiratime, false, NULL),
-    SETTING_WORD("nodiratime", client.nodiratime, true, NULL),
-    KERNEL("suid", NULL), KERNEL("nosuid", NULL),
-    KERNEL("dev", NULL), KERNEL("nodev", NULL),
-    KERNEL("exec", NULL), KERNEL("noexec", NULL),
+    SETTING_WORD("atime", client.atime, ATIME_RELATIVE, nullptr),
+    SETTING_WORD("relatime", client.atime, ATIME_RELATIVE, nullptr),
+    SETTING_WORD("norelatime", client.atime, ATIME_RELATIVE, nullptr),
+    SETTING_WORD("strictatime", client.atime, ATIME_STRICT, nullptr),
+    SETTING_WORD("nostrictatime", client.atime, ATIME_RELATIVE, nullptr),
+    SETTING_WORD("diratime", client.nodiratime, false, nullptr),
+    SETTING_WORD("nodiratime", client.nodiratime, true, nullptr),
+    KERNEL("suid", nullptr), KERNEL("nosuid", nullptr),
+    KERNEL("dev", nullptr), KERNEL("nodev", nullptr),
+    KERNEL("exec", nullptr), KERNEL("noexec", nullptr),
     KERNEL("context", "LABEL"), KERNEL("fscontext", "LABEL"),
     KERNEL("defcontext", "LABEL"), KERNEL("rootcontext", "LABEL"),
 };
@@ -335,7 +336,7 @@ static const char *const ignored[] = {
 const struct setting_table option_list_conf =
     SETTING_TABLE("client", SETTING_STYLE_MOUNT, conf_rows);
 const struct setting_table option_list_mount =
-    SETTING_TABLE(NULL, SETTING_STYLE_MOUNT, mount_rows);
+    SETTING_TABLE(nullptr, SETTING_STYLE_MOUNT, mount_rows);
 
 /* -------------------------------------------------------------------- lists */
 
@@ -352,7 +353,7 @@ static bool is_ignored(const char *name)
 /* Remove the double quotes that protect the commas of a value. */
 static char *unquote(char *value)
 {
-    size_t length = value != NULL ? strlen(value) : 0;
+    size_t length = value != nullptr ? strlen(value) : 0;
 
     if (length < 3 || value[0] != '"' || value[length - 1] != '"') {
         return value;
@@ -368,17 +369,17 @@ static int set_option(struct options *options,
                       struct errmsg *msg)
 {
     const char *text = setting->set == pass_to_kernel ? value : unquote(value);
-    bool takes_value = setting_syntax(setting) != NULL;
+    bool takes_value = setting_syntax(setting) != nullptr;
     struct errmsg why = { "" };
     int rc;
 
     if (setting_is_flag(setting)) {
-        text = text != NULL ? text : "yes";
-    } else if (takes_value && (text == NULL || *text == '\0')) {
+        text = text != nullptr ? text : "yes";
+    } else if (takes_value && (text == nullptr || *text == '\0')) {
         errmsg_set(msg, "mount option '%s' needs a value: %s=...",
                    setting->name, setting->name);
         return -EINVAL;
-    } else if (!takes_value && text != NULL) {
+    } else if (!takes_value && text != nullptr) {
         errmsg_set(msg, "mount option '%s' takes no value", setting->name);
         return -EINVAL;
     }
@@ -394,8 +395,8 @@ const struct setting *option_list_find(const char *name,
 {
     const struct setting *setting = setting_find(&option_list_conf, name, near);
 
-    return setting != NULL ? setting
-                           : setting_find(&option_list_mount, name, near);
+    return setting != nullptr ? setting
+                              : setting_find(&option_list_mount, name, near);
 }
 
 /* Apply "name" or "name=value", unless `only` is another name. `text` is
@@ -410,14 +411,14 @@ static int apply_option(struct options *options,
     struct suggestion near = { .word = name };
     const struct setting *setting;
 
-    if (only != NULL && !config_is_same_key(name, only)) {
+    if (only != nullptr && !config_is_same_key(name, only)) {
         return 0;
     }
-    if (*name == '\0' && value == NULL) {
+    if (*name == '\0' && value == nullptr) {
         return 0; /* nothing between two commas */
     }
     setting = option_list_find(name, &near);
-    if (setting != NULL) {
+    if (setting != nullptr) {
         return set_option(options, setting, value, msg);
     }
     if (options->sloppy || is_ignored(name)) {
@@ -450,7 +451,7 @@ int option_list_apply(struct options *options,
         size_t n = option_length(list);
         char *text = strndup(list, n);
         int rc =
-            text != NULL ? apply_option(options, text, only, msg) : -ENOMEM;
+            text != nullptr ? apply_option(options, text, only, msg) : -ENOMEM;
 
         free(text);
         if (rc != 0) {
@@ -474,12 +475,12 @@ int option_list_visit(const char *list,
         const struct setting *setting;
         int result;
 
-        if (name == NULL) {
+        if (name == nullptr) {
             return -ENOMEM;
         }
-        setting = option_list_find(config_trim_in_place(name), NULL);
+        setting = option_list_find(config_trim_in_place(name), nullptr);
         free(name);
-        result = setting != NULL ? visit(context, setting, msg) : 0;
+        result = setting != nullptr ? visit(context, setting, msg) : 0;
         rc = result != 0 ? result : rc;
         list += option_length(list);
         list += *list == ',' ? 1 : 0;
@@ -501,7 +502,7 @@ static void describe_table(const struct setting_table *table,
             memcpy(&text, (const char *)options + setting->member.offset,
                    sizeof text);
             (void)fprintf(file, "%s=%s\n", setting->name,
-                          text != NULL ? text : "");
+                          text != nullptr ? text : "");
         } else if (setting->member.size > 0) {
             (void)fprintf(file, "%s=%" PRIu64 "\n", setting->name,
                           setting_load(options, setting->member));
@@ -511,18 +512,18 @@ static void describe_table(const struct setting_table *table,
 
 char *option_list_describe(const struct options *options)
 {
-    char *text = NULL;
+    char *text = nullptr;
     size_t size;
     FILE *file = open_memstream(&text, &size);
 
-    if (file == NULL) {
-        return NULL;
+    if (file == nullptr) {
+        return nullptr;
     }
     describe_table(&option_list_conf, options, file);
     describe_table(&option_list_mount, options, file);
     if (fclose(file) != 0) {
         free(text);
-        return NULL;
+        return nullptr;
     }
     return text;
 }

@@ -21,18 +21,18 @@
 
 const char *options_conf_path(const struct options *options)
 {
-    return options->conf != NULL ? options->conf : OPTIONS_DEFAULT_CONF;
+    return options->conf != nullptr ? options->conf : OPTIONS_DEFAULT_CONF;
 }
 
 static int read_conf(struct options *options,
                      const char *copy,
                      struct errmsg *msg)
 {
-    const char *path = copy != NULL ? copy : options_conf_path(options);
+    const char *path = copy != nullptr ? copy : options_conf_path(options);
     const struct config_format format = { .tables = { &option_list_conf } };
     int rc = config_read(path, &format, options, msg);
 
-    if (rc == -ENOENT && options->conf == NULL) {
+    if (rc == -ENOENT && options->conf == nullptr) {
         return 0;
     }
     return rc;
@@ -42,7 +42,7 @@ static int read_conf(struct options *options,
 
 static bool lacks_identity(const struct options *options)
 {
-    return options->client.identity == NULL && !options->refuses_identity;
+    return options->client.identity == nullptr && !options->refuses_identity;
 }
 
 /* A renewal replaces the file, which must not happen to a link to it. */
@@ -52,13 +52,13 @@ char *options_find_default_identity(const struct options *options)
     char path[PATH_MAX];
 
     (void)snprintf(path, sizeof path, "%s/" MOUNT_SOURCE_IDENTITY,
-                   dir != NULL && *dir != '\0' ? dir : "/etc/gabion");
+                   dir != nullptr && *dir != '\0' ? dir : "/etc/gabion");
     return lacks_identity(options) &&
                    !mount_source_is_loopback(options->seeds,
                                              options->n_seeds) &&
                    access(path, R_OK) == 0
-               ? realpath(path, NULL)
-               : NULL;
+               ? realpath(path, nullptr)
+               : nullptr;
 }
 
 int options_set_default_identity(struct options *options, const char *path)
@@ -69,7 +69,8 @@ int options_set_default_identity(struct options *options, const char *path)
     options->client.identity = strdup(path);
     free(options->description);
     options->description = option_list_describe(options);
-    return options->client.identity != NULL && options->description != NULL
+    return options->client.identity != nullptr &&
+                   options->description != nullptr
                ? 0
                : -ENOMEM;
 }
@@ -79,7 +80,8 @@ static int apply_environment(struct options *options, struct errmsg *msg)
 {
     const char *list = getenv("GABION_MOUNT_DEFAULTS"); /* NOLINT: one thread */
     struct errmsg why = { "" };
-    int rc = list != NULL ? option_list_apply(options, list, NULL, &why) : 0;
+    int rc =
+        list != nullptr ? option_list_apply(options, list, nullptr, &why) : 0;
 
     if (rc != 0) {
         errmsg_set(msg, "in GABION_MOUNT_DEFAULTS: %s", why.text);
@@ -155,10 +157,10 @@ static int parse_arguments(struct options *options,
                            struct errmsg *msg)
 {
     static const struct option long_options[] = {
-        { "foreground", no_argument, NULL, 'f' },
-        { "debug", no_argument, NULL, 'd' },
-        { "help", no_argument, NULL, 'h' },
-        { "version", no_argument, NULL, 'V' },
+        { "foreground", no_argument, nullptr, 'f' },
+        { "debug", no_argument, nullptr, 'd' },
+        { "help", no_argument, nullptr, 'h' },
+        { "version", no_argument, nullptr, 'V' },
         { 0 },
     };
     struct command_line line;
@@ -187,13 +189,13 @@ static char *copy_source(const struct arguments *arguments)
 {
     const char *given = arguments->positional[0];
     const char *colon = strrchr(given, ':');
-    bool is_cut = colon != NULL && colon[1] == '\0' &&
-                  strchr(given, '/') == NULL && arguments->list != NULL &&
-                  strstr(arguments->list, "remount") != NULL;
+    bool is_cut = colon != nullptr && colon[1] == '\0' &&
+                  strchr(given, '/') == nullptr && arguments->list != nullptr &&
+                  strstr(arguments->list, "remount") != nullptr;
     char *source;
 
     return asprintf(&source, "%s%s", given, is_cut ? "/" : "") >= 0 ? source
-                                                                    : NULL;
+                                                                    : nullptr;
 }
 
 static int take_positional(struct options *options,
@@ -207,7 +209,7 @@ static int take_positional(struct options *options,
     }
     options->source = copy_source(arguments);
     options->mountpoint = strdup(arguments->positional[1]);
-    if (options->source == NULL || options->mountpoint == NULL) {
+    if (options->source == nullptr || options->mountpoint == nullptr) {
         return -ENOMEM;
     }
     return mount_source_parse(options->source, &options->seeds,
@@ -218,7 +220,7 @@ static int set_defaults(struct options *options)
 {
     *options = (struct options){ .allow_other = geteuid() == 0,
                                  .mount_flags = strdup("") };
-    if (options->mount_flags == NULL ||
+    if (options->mount_flags == nullptr ||
         setting_init(&option_list_conf, options) != 0) {
         return -ENOMEM;
     }
@@ -230,7 +232,7 @@ static int interpret(struct options *options,
                      const struct arguments *arguments,
                      struct errmsg *msg)
 {
-    const char *list = arguments->list != NULL ? arguments->list : "";
+    const char *list = arguments->list != nullptr ? arguments->list : "";
     int rc;
 
     if (options->wants_help || options->wants_version) {
@@ -247,10 +249,10 @@ static int interpret(struct options *options,
         rc = read_conf(options, arguments->conf_copy, msg);
     }
     if (rc == 0) {
-        rc = option_list_apply(options, list, NULL, msg);
+        rc = option_list_apply(options, list, nullptr, msg);
     }
     /* A snapshot keeps the privileges that were removed after it was taken. */
-    return rc == 0 && options->client.snapshot != NULL
+    return rc == 0 && options->client.snapshot != nullptr
                ? option_list_append(&options->mount_flags, "nosuid,nodev")
                : rc;
 }
@@ -260,7 +262,7 @@ int options_parse(struct options *options,
                   char *const *argv,
                   struct errmsg *msg)
 {
-    return options_parse_in(options, NULL, NULL, argc, argv, msg);
+    return options_parse_in(options, nullptr, nullptr, argc, argv, msg);
 }
 
 int options_parse_in(struct options *options,
@@ -283,7 +285,7 @@ int options_parse_in(struct options *options,
     options->list = arguments.list;
     if (rc == 0) {
         options->description = option_list_describe(options);
-        rc = options->description != NULL ? 0 : -ENOMEM;
+        rc = options->description != nullptr ? 0 : -ENOMEM;
     }
     if (rc == -ENOMEM) {
         errmsg_set(msg, "out of memory");

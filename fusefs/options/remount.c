@@ -58,7 +58,7 @@ static bool can_apply(const struct comparison *comparison, const char *name)
     const char *wanted = options_request_find(comparison->wanted, name);
     const char *running = options_request_find(comparison->running, name);
 
-    if (wanted == NULL || needs_no_client(name)) {
+    if (wanted == nullptr || needs_no_client(name)) {
         return true;
     }
     if (strcmp(name, "rw") == 0) { /* see MountOrigin.refuses_changes */
@@ -68,7 +68,7 @@ static bool can_apply(const struct comparison *comparison, const char *name)
                !options_request_is_set(comparison->running, "ro") ||
                !options_request_is_set(comparison->running, "inotify");
     }
-    return running != NULL &&
+    return running != nullptr &&
            strncmp(wanted, running, strcspn(wanted, "\n") + 1) == 0;
 }
 
@@ -111,7 +111,8 @@ static int check_unnamed(const struct comparison *comparison,
         const struct setting *setting = setting_at(table, i);
 
         if (!sharing_ignores(setting->name) &&
-            options_request_find(comparison->running, setting->name) != NULL) {
+            options_request_find(comparison->running, setting->name) !=
+                nullptr) {
             rc = check_option(comparison, setting, msg);
         }
     }
@@ -128,10 +129,10 @@ static int send_changes(const char *mountpoint, int fd, struct errmsg *msg)
     for (unsigned i = 0; i < ATTEMPTS_MAX; i++) {
         n = getxattr(mountpoint, name, reply, sizeof reply - 1);
         reply[n > 0 ? n : 0] = '\0';
-        if (strstr(reply, UPGRADE_REPLY_BUSY) == NULL) {
+        if (strstr(reply, UPGRADE_REPLY_BUSY) == nullptr) {
             break;
         }
-        (void)poll(NULL, 0, ATTEMPT_MS);
+        (void)poll(nullptr, 0, ATTEMPT_MS);
     }
     if (n < 0) {
         (void)snprintf(reply, sizeof reply, "%s",
@@ -170,7 +171,7 @@ static int check_flags(const struct options *options,
             options->nosymfollow ||
         (statvfs(options->mountpoint, &kernel) == 0 &&
          ((kernel.f_flag & ST_NOEXEC) != 0) !=
-             (noexec != NULL && strstr(noexec, ",exec") == NULL))) {
+             (noexec != nullptr && strstr(noexec, ",exec") == nullptr))) {
         errmsg_set(msg, "only root can change ro, noexec or nosymfollow by a "
                         "remount; unmount the filesystem and mount it again, "
                         "or restart its unit");
@@ -186,7 +187,7 @@ static int change_client(const struct options *options,
                          struct errmsg *msg)
 {
     char running[XATTR_SIZE_MAX + 1];
-    struct comparison comparison = { options->description, running, NULL };
+    struct comparison comparison = { options->description, running, nullptr };
     ssize_t n = getxattr(options->mountpoint, OPTIONS_REQUEST_XATTR, running,
                          XATTR_SIZE_MAX);
     int rc;
@@ -211,7 +212,7 @@ static int change_client(const struct options *options,
     *ret_is_shared = options_request_is_set(running, "is_shared") &&
                      has_other_mount(options->mountpoint);
     comparison.changes = fdopen(memfd_create("changes", MFD_CLOEXEC), "w");
-    if (comparison.changes == NULL) {
+    if (comparison.changes == nullptr) {
         return -ENOMEM;
     }
     rc = option_list_visit(options->list, check_option, &comparison, msg);
@@ -258,7 +259,7 @@ int remount_run(const struct options *options,
     /* NOLINTNEXTLINE(concurrency-mt-unsafe): there is one thread */
     (void)setenv("LIBMOUNT_FORCE_MOUNT2", "always", 1);
     (void)execlp("mount", "mount", "--internal-only", "-o", flags, "--",
-                 options->mountpoint, NULL);
+                 options->mountpoint, nullptr);
     rc = -errno;
     errmsg_set(msg, "cannot run mount(8): %s", err_text(rc));
     free(flags);

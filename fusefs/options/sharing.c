@@ -10,11 +10,11 @@ const char *sharing_describe(const struct options *options, struct arena *arena)
 {
     static const char *const of_mount[] = { "suid",    "nosuid", "dev",
                                             "nodev",   "exec",   "noexec",
-                                            "noatime", "",       NULL };
+                                            "noatime", "",       nullptr };
     char *rest = arena_strdup(arena, options->mount_flags);
     const char *labels = "";
 
-    while (rest != NULL) {
+    while (rest != nullptr) {
         const char *flag = strsep(&rest, ",");
 
         if (!text_is_among(flag, of_mount)) {
@@ -27,9 +27,9 @@ const char *sharing_describe(const struct options *options, struct arena *arena)
 bool sharing_ignores(const char *name)
 {
     static const char *const names[] = {
-        "ro",       "rw",           "remount",  "nonempty",    "conf",
-        "pid_file", "nosharecache", "identity", "nosymfollow", "symfollow",
-        NULL
+        "ro",          "rw",        "remount",      "nonempty",
+        "conf",        "pid_file",  "nosharecache", "identity",
+        "nosymfollow", "symfollow", nullptr
     };
 
     return text_is_among(name, names);
@@ -41,15 +41,15 @@ const char *sharing_find_difference(const char *own,
 {
     char *rest = arena_strdup(arena, own);
 
-    while (rest != NULL) {
+    while (rest != nullptr) {
         char *value = strsep(&rest, "\n");
         const char *name = strsep(&value, "=");
 
-        if (value != NULL && !sharing_ignores(name) &&
-            options_request_find(other, name) != NULL &&
+        if (value != nullptr && !sharing_ignores(name) &&
+            options_request_find(other, name) != nullptr &&
             !options_request_is(other, name, value)) {
             return strcmp(name, "labels") == 0 ? "context" : name;
         }
     }
-    return NULL;
+    return nullptr;
 }

@@ -22,7 +22,7 @@ int auto_unmount_start(struct errmsg *msg)
     assert(lifeline < 0);
     if (pipe(ends) == 0) { /* NOLINT(android-cloexec-pipe): it is inherited */
         lifeline = ends[1];
-        rc = companion_spawn(AUTO_UNMOUNT_NAME, ends, 1, NULL);
+        rc = companion_spawn(AUTO_UNMOUNT_NAME, ends, 1, nullptr);
         (void)close(ends[0]);
     } else {
         rc = -errno;

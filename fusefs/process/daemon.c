@@ -119,7 +119,7 @@ int daemon_start(struct daemon *daemon,
 
 int daemon_open_log(const char *path, struct errmsg *msg)
 {
-    int rc = path != NULL ? log_file_open(path) : 0;
+    int rc = path != nullptr ? log_file_open(path) : 0;
 
     if (rc != 0) {
         errmsg_set(msg, "cannot open log file %s: %s", path, err_text(rc));
@@ -147,7 +147,7 @@ int daemon_write_pid(struct daemon *daemon,
     int rc = 0;
     int fd;
 
-    if (path == NULL) {
+    if (path == nullptr) {
         return 0;
     }
     fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
@@ -156,7 +156,8 @@ int daemon_write_pid(struct daemon *daemon,
         errmsg_set(msg, "cannot write pid file %s: %s", path, err_text(rc));
     }
     if (fd >= 0) {
-        char *absolute = realpath(path, NULL); /* the directory will change */
+        char *absolute =
+            realpath(path, nullptr); /* the directory will change */
 
         (void)close(fd);
         free(daemon->pid_file);
@@ -167,10 +168,10 @@ int daemon_write_pid(struct daemon *daemon,
 
 static void remove_pid(struct daemon *daemon)
 {
-    if (daemon->pid_file != NULL) {
+    if (daemon->pid_file != nullptr) {
         (void)unlink(daemon->pid_file);
         free(daemon->pid_file);
-        daemon->pid_file = NULL;
+        daemon->pid_file = nullptr;
     }
 }
 

@@ -62,12 +62,12 @@ static unsigned connection_of(int device)
 
     (void)snprintf(line, sizeof line, "/proc/self/fdinfo/%d", device);
     file = fopen(line, "re");
-    if (file == NULL) {
+    if (file == nullptr) {
         return 0;
     }
-    while (fgets(line, sizeof line, file) != NULL) {
+    while (fgets(line, sizeof line, file) != nullptr) {
         if (strncmp(line, key, strlen(key)) == 0) {
-            number = (unsigned)strtoul(line + strlen(key), NULL, 10);
+            number = (unsigned)strtoul(line + strlen(key), nullptr, 10);
         }
     }
     (void)fclose(file);
@@ -78,7 +78,7 @@ static unsigned connection_of(int device)
  * mounted, but only root can mount it. */
 static int open_abort(unsigned connection)
 {
-    int dir = mountpoint_open_private("fusectl", NULL);
+    int dir = mountpoint_open_private("fusectl", nullptr);
     char path[64];
     int fd;
 
@@ -134,9 +134,9 @@ int guard_start(const struct mountpoint_line *mount,
 
 void guard_stop(pid_t guard)
 {
-    if (guard > 0 && waitpid(guard, NULL, WNOHANG) == 0) {
+    if (guard > 0 && waitpid(guard, nullptr, WNOHANG) == 0) {
         (void)kill(guard, SIGKILL);
-        while (waitpid(guard, NULL, 0) < 0 && errno == EINTR) {
+        while (waitpid(guard, nullptr, 0) < 0 && errno == EINTR) {
         }
     }
 }
@@ -150,7 +150,7 @@ static const char *read_status(int status_fd)
     ssize_t n = pread(status_fd, status, sizeof status - 1, 0);
 
     if (n < 0) {
-        return NULL;
+        return nullptr;
     }
     status[n] = '\0';
     return status;
@@ -161,11 +161,11 @@ bool guard_is_dying(int status_fd)
 {
     const char *status = read_status(status_fd);
 
-    if (status == NULL) {
+    if (status == nullptr) {
         return errno != ENOMEM;
     }
-    return strstr(status, "\nVmSize:") == NULL ||
-           strstr(status, "\nCoreDumping:\t1") != NULL;
+    return strstr(status, "\nVmSize:") == nullptr ||
+           strstr(status, "\nCoreDumping:\t1") != nullptr;
 }
 
 /* Whether any thread but the main one is left. */
@@ -173,7 +173,7 @@ static bool has_workers(int status_fd)
 {
     const char *status = read_status(status_fd);
 
-    return status != NULL && strstr(status, "\nThreads:\t1\n") == NULL;
+    return status != nullptr && strstr(status, "\nThreads:\t1\n") == nullptr;
 }
 
 /* Fail all requests until the client's threads have ended. The kernel does not
@@ -188,7 +188,7 @@ static void fail_requests(int device, int status_fd)
 
     (void)fcntl(device, F_SETFL, O_NONBLOCK);
     for (unsigned i = 0; i < SWEEP_BATCHES_MAX && has_workers(status_fd); i++) {
-        if (request != NULL && read(device, request, REQUEST_SIZE_MAX) > 0 &&
+        if (request != nullptr && read(device, request, REQUEST_SIZE_MAX) > 0 &&
             request->opcode != FUSE_INTERRUPT) {
             channel_reply(device, request->unique, -ENOTCONN);
             high = high != 0 ? high : request->unique;
@@ -217,7 +217,7 @@ static void fail_requests(int device, int status_fd)
     (void)sigfillset(&all);
     (void)prctl(PR_SET_PDEATHSIG, SIGHUP);
     while (!guard_is_dying(STDIN_FILENO)) {
-        (void)sigtimedwait(&all, NULL, &period);
+        (void)sigtimedwait(&all, nullptr, &period);
     }
     while (poll(&parent, 1, REAPED_POLL_MS) <= 0) {
         if (pread(STDIN_FILENO, &unused, 1, 0) < 0 && errno == ESRCH) {
@@ -238,6 +238,6 @@ static void fail_requests(int device, int status_fd)
     syslog(LOG_ERR, "the mount has been disconnected, because its client and "
                     "the parent of that have died; restart its unit, or mount "
                     "it again");
-    (void)poll(NULL, 0, LOGGED_MS);
+    (void)poll(nullptr, 0, LOGGED_MS);
     _exit(0);
 }

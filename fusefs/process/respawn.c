@@ -75,12 +75,12 @@ static long id_in_proc(pid_t pid)
     memset(text, 0, sizeof text);
     line = fd >= 0 && read(fd, text, sizeof text - 1) > 0
                ? strstr(text, "\nPid:")
-               : NULL;
+               : nullptr;
     if (fd >= 0) {
         (void)close(fd);
     }
     (void)close(pidfd);
-    return line != NULL ? strtol(line + strlen("\nPid:"), NULL, 10) : 0;
+    return line != nullptr ? strtol(line + strlen("\nPid:"), nullptr, 10) : 0;
 }
 
 static int open_proc(pid_t pid, const char *name, int flags)
@@ -138,7 +138,7 @@ static void read_announcements(struct parent *parent)
         parent->client = message.pid;
         parent->has_served = true;
         parent->start_by_ms = 0;
-        if (parent->succession != NULL && message.n_fds >= N_KEPT) {
+        if (parent->succession != nullptr && message.n_fds >= N_KEPT) {
             keep_fds(parent, message.fds);
         }
         if (parent->is_stopping) {
@@ -156,7 +156,7 @@ static int await_signal(int64_t timeout_ms, bool also_child)
                                       timeout_ms % 1000 * 1000000 };
     const sigset_t set = SIGNAL_SET_BLOCKED(SIGINT, SIGTERM, SIGHUP,
                                             also_child ? SIGCHLD : SIGHUP);
-    int signal = sigtimedwait(&set, NULL, &timeout);
+    int signal = sigtimedwait(&set, nullptr, &timeout);
 
     return signal != SIGCHLD ? signal : 0;
 }
@@ -208,7 +208,7 @@ static void wait_for_client(struct parent *parent)
     while (!reap_client(parent)) {
         int signal = await_signal(DYING_MS, true);
         pid_t checked = parent->client;
-        bool has_failed = parent->succession != NULL && is_dying(checked);
+        bool has_failed = parent->succession != nullptr && is_dying(checked);
 
         read_announcements(parent);
         kill_if_hung(parent);

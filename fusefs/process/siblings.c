@@ -65,7 +65,7 @@ static bool has_same_user(pid_t pid)
     (void)process_read(pid, "status", status, sizeof status);
     (void)snprintf(line, sizeof line, "\nUid:\t%u\t%u\t", (unsigned)getuid(),
                    (unsigned)geteuid());
-    return strstr(status, line) != NULL;
+    return strstr(status, line) != nullptr;
 }
 
 /* A parent that has been killed leaves its client to some other process. */
@@ -99,7 +99,7 @@ static bool read_origin(int fd,
                         uint64_t cluster,
                         struct mountpoint_line *ret_mount)
 {
-    const Gabion__MountOrigin *origin = NULL;
+    const Gabion__MountOrigin *origin = nullptr;
     struct arena arena = { 0 };
     struct stat file;
     bool is_wanted;
@@ -115,7 +115,7 @@ static bool read_origin(int fd,
         }
     }
     is_wanted =
-        origin != NULL && origin->format == SUCCESSION_FORMAT &&
+        origin != nullptr && origin->format == SUCCESSION_FORMAT &&
         (cluster == SIBLINGS_ANY_CLUSTER || origin->cluster == cluster) &&
         !origin->is_by_descriptor;
     if (is_wanted) {
@@ -139,7 +139,7 @@ static bool read_fds(uint64_t cluster, struct sibling *sibling)
     (void)snprintf(path, sizeof path, "/proc/%d/fd", sibling->pid);
     LOCAL_DIR(fds, AT_FDCWD, path);
     while (local_dir_next(&fds)) {
-        int fd = (int)strtol(fds.name, NULL, 10);
+        int fd = (int)strtol(fds.name, nullptr, 10);
         char target[32] = "";
 
         if (readlinkat(fds.fd, fds.name, target, sizeof target - 1) < 0) {
@@ -196,7 +196,7 @@ void siblings_visit(uint64_t cluster, sibling_visitor *visit, void *context)
     LOCAL_DIR(processes, AT_FDCWD, "/proc");
 
     while (local_dir_next(&processes)) {
-        pid_t pid = (pid_t)strtol(processes.name, NULL, 10);
+        pid_t pid = (pid_t)strtol(processes.name, nullptr, 10);
 
         if (pid > 0 && pid != getpid() && has_client_name(pid)) {
             examine(&search, pid);

@@ -40,7 +40,7 @@ static void begin_origin(struct succession *succession)
     Gabion__MountOrigin *origin = SAVED_NEW(arena, mount_origin);
 
     origin->format = SUCCESSION_FORMAT;
-    if (getcwd(directory, sizeof directory) != NULL) {
+    if (getcwd(directory, sizeof directory) != nullptr) {
         origin->directory = arena_strdup(arena, directory);
     }
     origin->program =
@@ -85,7 +85,7 @@ int succession_init(struct succession *succession,
     succession->origin =
         succession_read(succession->fds[SUCCESSION_ORIGIN],
                         &gabion__mount_origin__descriptor, &succession->arena);
-    if (succession->origin == NULL) {
+    if (succession->origin == nullptr) {
         errmsg_set(msg,
                    "only a running mount can use " OPTION "; see --upgrade");
         return -EINVAL;
@@ -106,9 +106,9 @@ static void keep_conf(struct succession *succession, const char *path)
     struct stat status;
     FILE *file = stat(path, &status) == 0 && status.st_size > 0
                      ? fopen(path, "re")
-                     : NULL;
+                     : nullptr;
 
-    if (file != NULL) {
+    if (file != nullptr) {
         conf->data =
             ARENA_NEW(&succession->arena, uint8_t, (size_t)status.st_size);
         conf->len = fread(conf->data, 1, (size_t)status.st_size, file);
@@ -147,10 +147,10 @@ static int apply_default_identity(struct succession *succession,
     Gabion__MountOrigin *origin = succession->origin;
     char *found = !succession->is_successor
                       ? options_find_default_identity(options)
-                      : NULL;
+                      : nullptr;
     int rc = 0;
 
-    if (found != NULL) {
+    if (found != nullptr) {
         origin->default_identity = arena_strdup(&succession->arena, found);
         free(found);
     }
@@ -168,9 +168,10 @@ int succession_parse_options(struct succession *succession,
                              struct errmsg *msg)
 {
     bool is_first = !succession->is_successor;
-    const char *directory = is_first ? NULL : succession->origin->directory;
-    int rc = options_parse_in(options, directory, is_first ? NULL : "/dev/null",
-                              succession->argc, succession->argv, msg);
+    const char *directory = is_first ? nullptr : succession->origin->directory;
+    int rc =
+        options_parse_in(options, directory, is_first ? nullptr : "/dev/null",
+                         succession->argc, succession->argv, msg);
 
     if (is_first) {
         if (rc == 0) {
@@ -180,7 +181,7 @@ int succession_parse_options(struct succession *succession,
         rc = parse_with_kept_conf(succession, options, msg);
     } else {
         options_clear(options);
-        rc = options_parse_in(options, directory, NULL, succession->argc,
+        rc = options_parse_in(options, directory, nullptr, succession->argc,
                               succession->argv, msg);
         if (rc != 0 && succession->fds[SUCCESSION_PEER] < 0) {
             rc = parse_with_kept_conf(succession, options, msg);
@@ -220,7 +221,7 @@ static bool allow_ledger(void)
  * Returns that, or -1. */
 static int open_anonymous(size_t size)
 {
-    char *bytes = mmap(NULL, size, PROT_READ | PROT_WRITE,
+    char *bytes = mmap(nullptr, size, PROT_READ | PROT_WRITE,
                        MAP_SHARED | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
     char path[80];
     int fd;
@@ -264,7 +265,7 @@ int succession_new_socket(struct succession *succession,
 int succession_write(int fd, const ProtobufCMessage *message)
 {
     uint8_t *bytes = malloc(protobuf_c_message_get_packed_size(message));
-    int rc = bytes != NULL && ftruncate(fd, 0) == 0
+    int rc = bytes != nullptr && ftruncate(fd, 0) == 0
                  ? fd_pwrite_all(fd, bytes,
                                  protobuf_c_message_pack(message, bytes), 0)
                  : -ENOMEM;
@@ -278,9 +279,9 @@ void *succession_read(int fd,
                       struct arena *arena)
 {
     struct stat file;
-    void *message = NULL;
+    void *message = nullptr;
     void *bytes = fstat(fd, &file) == 0
-                      ? mmap(NULL, (size_t)file.st_size, PROT_READ,
+                      ? mmap(nullptr, (size_t)file.st_size, PROT_READ,
                              MAP_SHARED | MAP_POPULATE, fd, 0)
                       : MAP_FAILED;
 
@@ -298,7 +299,7 @@ void succession_learn_device(struct succession *succession)
         succession_read(succession->fds[SUCCESSION_ORIGIN],
                         &gabion__mount_origin__descriptor, &arena);
 
-    if (origin != NULL) {
+    if (origin != nullptr) {
         succession->origin->device_major = origin->device_major;
         succession->origin->device_minor = origin->device_minor;
     }
@@ -309,7 +310,7 @@ static bool is_in_mount(const struct succession *succession, const char *path)
 {
     const Gabion__MountOrigin *origin = succession->origin;
 
-    return path != NULL &&
+    return path != nullptr &&
            path_walk_enters(
                path, makedev(origin->device_major, origin->device_minor));
 }
@@ -330,17 +331,17 @@ static char *clean_variable(const struct succession *succession,
 {
     char *rest = arena_strdup(arena, variable);
     const char *name = strsep(&rest, "=");
-    char *kept = NULL;
+    char *kept = nullptr;
     bool is_changed = false;
 
-    while (rest != NULL) {
+    while (rest != nullptr) {
         const char *path = strsep(&rest, ":");
 
         if (path[0] == '/' && is_in_mount(succession, path)) {
             is_changed = true;
         } else {
-            kept = arena_printf(arena, "%s%c%s", kept != NULL ? kept : name,
-                                kept != NULL ? ':' : '=', path);
+            kept = arena_printf(arena, "%s%c%s", kept != nullptr ? kept : name,
+                                kept != nullptr ? ':' : '=', path);
         }
     }
     return is_changed ? kept : variable;
@@ -352,14 +353,14 @@ static char **clean_environment(const struct succession *succession,
     size_t n = 0;
     char **variables;
 
-    while (environ[n] != NULL) {
+    while (environ[n] != nullptr) {
         n++;
     }
     variables = ARENA_NEW(arena, char *, n + 1);
     n = 0;
-    for (char **variable = environ; *variable != NULL; variable++) {
+    for (char **variable = environ; *variable != nullptr; variable++) {
         variables[n] = clean_variable(succession, *variable, arena);
-        n += variables[n] != NULL;
+        n += variables[n] != nullptr;
     }
     return variables;
 }

@@ -40,7 +40,7 @@ static int take_priority(const char **line)
     };
     const char *level = strchr(*line, ' ');
 
-    for (size_t i = 0; level != NULL && i < sizeof levels / sizeof *levels;
+    for (size_t i = 0; level != nullptr && i < sizeof levels / sizeof *levels;
          i++) {
         size_t length = strlen(levels[i].level);
 
@@ -59,7 +59,7 @@ static void forward(int priority, const char *message)
         sd_journal_send("MESSAGE=%s", message, "PRIORITY=%d", priority,
                         "SYSLOG_FACILITY=%d", LOG_FAC(LOG_DAEMON),
                         "SYSLOG_IDENTIFIER=" IDENTIFIER,
-                        "OBJECT_SYSTEMD_UNIT=%s", unit, NULL) < 0) {
+                        "OBJECT_SYSTEMD_UNIT=%s", unit, nullptr) < 0) {
         syslog(priority, "%s", message);
     }
 }
@@ -72,7 +72,7 @@ static void *carry(void *context)
     openlog(IDENTIFIER, LOG_PID, LOG_DAEMON);
     /* Newer versions of glibc lock every stream in exit(3), which would wait
      * forever for a blocked fgets(3). */
-    while (fgets_unlocked(line, sizeof line, lines) != NULL) {
+    while (fgets_unlocked(line, sizeof line, lines) != nullptr) {
         const char *message = line;
         int priority;
 
@@ -85,7 +85,7 @@ static void *carry(void *context)
         forward(priority, message);
     }
     (void)fclose(lines);
-    return NULL;
+    return nullptr;
 }
 
 int syslog_forwarder_start(int *ret_fd)
@@ -98,12 +98,12 @@ int syslog_forwarder_start(int *ret_fd)
         return -errno;
     }
     lines = fdopen(fds[0], "r");
-    if (lines == NULL) {
+    if (lines == nullptr) {
         (void)close(fds[0]);
         (void)close(fds[1]);
         return -ENOMEM;
     }
-    if (pthread_create(&thread, NULL, carry, lines) != 0) {
+    if (pthread_create(&thread, nullptr, carry, lines) != 0) {
         (void)fclose(lines);
         (void)close(fds[1]);
         return -EAGAIN;
@@ -133,6 +133,6 @@ void syslog_forwarder_drain(void)
         return;
     }
     while (n_marks == n_before && clock_mono_ms() < deadline_ms) {
-        (void)poll(NULL, 0, 1);
+        (void)poll(nullptr, 0, 1);
     }
 }

@@ -23,11 +23,11 @@ static void *trace(void *context)
     while (TEMP_FAILURE_RETRY(read(hold->pipe_fds[0], &tid, sizeof tid)) ==
            sizeof tid) {
         if (!is_needed_for_sleep(tid) &&
-            ptrace(PTRACE_SEIZE, (pid_t)tid, NULL, NULL) == 0) {
-            (void)ptrace(PTRACE_INTERRUPT, (pid_t)tid, NULL, NULL);
+            ptrace(PTRACE_SEIZE, (pid_t)tid, nullptr, nullptr) == 0) {
+            (void)ptrace(PTRACE_INTERRUPT, (pid_t)tid, nullptr, nullptr);
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 int sleep_hold_begin(struct sleep_hold *hold, struct inflight *inflight)
@@ -38,7 +38,7 @@ int sleep_hold_begin(struct sleep_hold *hold, struct inflight *inflight)
     if (pipe2(hold->pipe_fds, O_CLOEXEC) != 0) {
         return -errno;
     }
-    rc = -pthread_create(&hold->tracer, NULL, trace, hold);
+    rc = -pthread_create(&hold->tracer, nullptr, trace, hold);
     if (rc != 0) {
         (void)close(hold->pipe_fds[0]);
         (void)close(hold->pipe_fds[1]);
@@ -53,6 +53,6 @@ void sleep_hold_end(struct sleep_hold *hold)
 {
     inflight_report_callers(hold->inflight, -1);
     (void)close(hold->pipe_fds[1]);
-    (void)pthread_join(hold->tracer, NULL);
+    (void)pthread_join(hold->tracer, nullptr);
     (void)close(hold->pipe_fds[0]);
 }

@@ -53,7 +53,7 @@ static int take_lock(sd_bus_message *reply, void *context, sd_bus_error *error)
 
 static int request_lock(sd_bus *bus, struct sleep_notice *notice)
 {
-    return sd_bus_call_method_async(bus, NULL, LOGIN_NAME, LOGIN_PATH,
+    return sd_bus_call_method_async(bus, nullptr, LOGIN_NAME, LOGIN_PATH,
                                     LOGIN_INTERFACE, "Inhibit", take_lock,
                                     notice, "ssss", "sleep", "Gabion",
                                     "A mount must prepare for sleep", "delay");
@@ -83,7 +83,7 @@ static int serve(sd_bus *bus, const struct sleep_notice *notice)
                             { .fd = sd_bus_get_fd(bus) } };
 
     while (fds[0].revents == 0) {
-        int rc = sd_bus_process(bus, NULL);
+        int rc = sd_bus_process(bus, nullptr);
 
         if (rc < 0) {
             return rc;
@@ -97,18 +97,19 @@ static int serve(sd_bus *bus, const struct sleep_notice *notice)
 static void *run(void *context)
 {
     struct sleep_notice *notice = context;
-    sd_bus *bus = NULL;
+    sd_bus *bus = nullptr;
     sigset_t all;
     int rc;
 
     (void)pthread_setname_np(pthread_self(), "sleep-notice");
     (void)sigfillset(&all);
-    (void)pthread_sigmask(SIG_BLOCK, &all, NULL);
+    (void)pthread_sigmask(SIG_BLOCK, &all, nullptr);
     rc = sd_bus_open_system(&bus);
-    rc = rc < 0 ? rc
-                : sd_bus_match_signal_async(bus, NULL, LOGIN_NAME, LOGIN_PATH,
-                                            LOGIN_INTERFACE, "PrepareForSleep",
-                                            on_signal, NULL, notice);
+    rc = rc < 0
+             ? rc
+             : sd_bus_match_signal_async(bus, nullptr, LOGIN_NAME, LOGIN_PATH,
+                                         LOGIN_INTERFACE, "PrepareForSleep",
+                                         on_signal, nullptr, notice);
     rc = rc < 0 ? rc : request_lock(bus, notice);
     rc = rc < 0 ? rc : serve(bus, notice);
     if (rc < 0) {
@@ -117,7 +118,7 @@ static void *run(void *context)
     }
     unlock(notice);
     (void)sd_bus_close_unref(bus);
-    return NULL;
+    return nullptr;
 }
 
 int sleep_notice_new(sleep_notice_cb *tell,
@@ -132,7 +133,7 @@ int sleep_notice_new(sleep_notice_cb *tell,
         return -EOPNOTSUPP;
     }
     notice = malloc(sizeof *notice);
-    if (notice == NULL) {
+    if (notice == nullptr) {
         return -ENOMEM;
     }
     *notice = (struct sleep_notice){ .tell = tell,
@@ -140,7 +141,7 @@ int sleep_notice_new(sleep_notice_cb *tell,
                                      .stop_fd = eventfd(0, EFD_CLOEXEC),
                                      .lock_fd = -1 };
     rc = notice->stop_fd >= 0
-             ? -pthread_create(&notice->thread, NULL, run, notice)
+             ? -pthread_create(&notice->thread, nullptr, run, notice)
              : -errno;
     if (rc != 0) {
         (void)close(notice->stop_fd);
@@ -153,9 +154,9 @@ int sleep_notice_new(sleep_notice_cb *tell,
 
 void sleep_notice_free(struct sleep_notice *notice)
 {
-    if (notice != NULL) {
+    if (notice != nullptr) {
         (void)eventfd_write(notice->stop_fd, 1);
-        (void)pthread_join(notice->thread, NULL);
+        (void)pthread_join(notice->thread, nullptr);
         (void)close(notice->stop_fd);
         free(notice);
     }

@@ -100,7 +100,7 @@ static void *run(void *context)
 
     (void)pthread_setname_np(pthread_self(), "sleep");
     (void)sigfillset(&all);
-    (void)pthread_sigmask(SIG_BLOCK, &all, NULL);
+    (void)pthread_sigmask(SIG_BLOCK, &all, nullptr);
     rc = watch->rc = sleep_gate_init(&watch->gate);
     (void)sem_post(&watch->has_begun);
     while (rc == 0 &&
@@ -111,7 +111,7 @@ static void *run(void *context)
         }
     }
     sleep_gate_close(&watch->gate);
-    return NULL;
+    return nullptr;
 }
 
 int sleep_watch_new(struct inflight *inflight, struct sleep_watch **ret_watch)
@@ -119,19 +119,20 @@ int sleep_watch_new(struct inflight *inflight, struct sleep_watch **ret_watch)
     struct sleep_watch *watch;
     int rc;
 
-    assert(inflight != NULL);
+    assert(inflight != nullptr);
     if (!sleep_gate_is_needed()) {
         return -EOPNOTSUPP;
     }
     watch = calloc(1, sizeof *watch);
-    if (watch == NULL) {
+    if (watch == nullptr) {
         return -ENOMEM;
     }
     watch->inflight = inflight;
     watch->stop_fd = eventfd(0, EFD_CLOEXEC);
     (void)sem_init(&watch->has_begun, 0, 0);
-    rc = watch->stop_fd >= 0 ? -pthread_create(&watch->thread, NULL, run, watch)
-                             : -errno;
+    rc = watch->stop_fd >= 0
+             ? -pthread_create(&watch->thread, nullptr, run, watch)
+             : -errno;
     if (rc != 0) {
         (void)close(watch->stop_fd);
         free(watch);
@@ -149,9 +150,9 @@ int sleep_watch_new(struct inflight *inflight, struct sleep_watch **ret_watch)
 
 void sleep_watch_free(struct sleep_watch *watch)
 {
-    if (watch != NULL) {
+    if (watch != nullptr) {
         (void)eventfd_write(watch->stop_fd, 1);
-        (void)pthread_join(watch->thread, NULL);
+        (void)pthread_join(watch->thread, nullptr);
         (void)sem_destroy(&watch->has_begun);
         (void)close(watch->stop_fd);
         free(watch);

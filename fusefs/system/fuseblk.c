@@ -42,7 +42,7 @@ static int read_init(int device, struct fuse_init_in *ret_init)
     char number[16];
     const char *const options[] = { "fd",       number,    "rootmode",
                                     "40000",    "user_id", "0",
-                                    "group_id", "0",       NULL };
+                                    "group_id", "0",       nullptr };
     uint8_t request[FUSE_MIN_READ_BUFFER] = { 0 };
     int root;
     int rc;
@@ -145,7 +145,7 @@ static int open_loop(unsigned wanted, char ret_path[LOOP_PATH_SIZE])
          i < LOOP_ATTEMPTS_MAX && (fd == -EBUSY || fd == -ENXIO ||
                                    (fd == -ENOENT && wanted != 0 && file >= 0));
          i++) {
-        (void)nanosleep(&loop_pause, NULL);
+        (void)nanosleep(&loop_pause, nullptr);
         fd = take_loop(control, wanted, file, ret_path);
     }
     if (file >= 0) {
@@ -166,7 +166,7 @@ bool fuseblk_stays_busy(unsigned number)
         if (access(path, F_OK) != 0) {
             return false;
         }
-        (void)nanosleep(&loop_pause, NULL);
+        (void)nanosleep(&loop_pause, nullptr);
     }
     return true;
 }
@@ -182,7 +182,7 @@ void fuseblk_remove(unsigned number)
          i < LOOP_ATTEMPTS_MAX && ioctl(control, LOOP_CTL_REMOVE, number) < 0 &&
          errno == EBUSY;
          i++) {
-        (void)nanosleep(&loop_pause, NULL);
+        (void)nanosleep(&loop_pause, nullptr);
     }
     (void)close(control);
 }
@@ -197,13 +197,13 @@ static int set_source(struct fuseblk *blk,
 {
     const char *end = strstr(source, ":/");
 
-    if (end != NULL && end - source >= NAME_MAX) {
+    if (end != nullptr && end - source >= NAME_MAX) {
         end = memrchr(source, ',', NAME_MAX);
     }
-    return end != NULL && snprintf(blk->source, sizeof blk->source, "%.*s:%s%s",
-                                   (int)(end - source), source,
-                                   *subdir != '\0' ? "/" : "",
-                                   subdir) < (int)sizeof blk->source
+    return end != nullptr && snprintf(blk->source, sizeof blk->source,
+                                      "%.*s:%s%s", (int)(end - source), source,
+                                      *subdir != '\0' ? "/" : "",
+                                      subdir) < (int)sizeof blk->source
                ? 0
                : -ENAMETOOLONG;
 }
@@ -211,13 +211,13 @@ static int set_source(struct fuseblk *blk,
 /* Change to a private directory in which the source leads to `device`. */
 static int link_source(struct fuseblk *blk, const char *device)
 {
-    int dir = mountpoint_open_private("tmpfs", NULL);
+    int dir = mountpoint_open_private("tmpfs", nullptr);
     int rc = 0;
 
     if (dir < 0) {
         return dir;
     }
-    for (char *slash = strchr(blk->source, '/'); slash != NULL;
+    for (char *slash = strchr(blk->source, '/'); slash != nullptr;
          slash = strchr(slash + 1, '/')) {
         *slash = '\0';
         (void)mkdirat(dir, blk->source, 0700); /* or else the link fails */
@@ -287,11 +287,11 @@ int fuseblk_find_number(unsigned major, unsigned minor, unsigned *ret_number)
     (void)snprintf(path, sizeof path, "/sys/dev/block/%u:%u", major, minor);
     name = readlink(path, target, sizeof target - 1) > 0
                ? strstr(target, "/loop")
-               : NULL;
-    if (name == NULL) {
+               : nullptr;
+    if (name == nullptr) {
         return -ENODEV;
     }
-    *ret_number = (unsigned)strtoul(name + strlen("/loop"), NULL, 10);
+    *ret_number = (unsigned)strtoul(name + strlen("/loop"), nullptr, 10);
     return 0;
 }
 

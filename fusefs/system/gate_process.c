@@ -91,7 +91,7 @@ static int copy_unprivileged(const struct mountpoint_line *mount)
         _exit(companion_send(pair[1], &message) == 0 ? 0 : 1);
     }
     if (child > 0) {
-        (void)waitpid(child, NULL, 0);
+        (void)waitpid(child, nullptr, 0);
         (void)companion_receive(pair[0], MSG_DONTWAIT, &message);
     }
     (void)close(pair[0]);
@@ -181,7 +181,7 @@ static bool await_size(uint64_t size, unsigned page)
             (has_lost && readahead(gate_fd, page, 1) != 0)) {
             return false;
         }
-        (void)nanosleep(&size_pause, NULL);
+        (void)nanosleep(&size_pause, nullptr);
     }
 }
 
@@ -193,7 +193,7 @@ static void *write_tail(void *fd)
     return pwrite(*(int *)fd, tail, sizeof tail, end - GATE_WRITE_SIZE) ==
                    sizeof tail
                ? fd
-               : NULL;
+               : nullptr;
 }
 
 /* Steps 2 to 4 of the design, while the writer is in its call. */
@@ -214,7 +214,7 @@ static int arm(void)
 {
     const unsigned page = (unsigned)getpagesize();
     int fd = checked(openat(directory_fd, GATE_FILE, O_WRONLY | O_DIRECT));
-    void *written = NULL;
+    void *written = nullptr;
     pthread_t writer;
     int rc;
 
@@ -222,13 +222,13 @@ static int arm(void)
         return fd;
     }
     rc = has_size(GATE_SIZE(page), AT_STATX_FORCE_SYNC)
-             ? -pthread_create(&writer, NULL, write_tail, &fd)
+             ? -pthread_create(&writer, nullptr, write_tail, &fd)
              : -EOPNOTSUPP;
     if (rc == 0) {
         bool has_shrunk = shrink_behind_writer(page);
 
         (void)pthread_join(writer, &written);
-        rc = has_shrunk && written != NULL &&
+        rc = has_shrunk && written != nullptr &&
                      has_size(GATE_SIZE(page) + 1, AT_STATX_DONT_SYNC)
                  ? 0
                  : -EOPNOTSUPP;
@@ -263,7 +263,7 @@ static void *flush(void *argument)
     rc = rc < 0 ? rc : checked(close(rc));
     (void)faccessat(directory_fd, name, F_OK, 0);
     report(GATE_FLUSHED, rc, node);
-    return NULL;
+    return nullptr;
 }
 
 /* These calls may wait for the cluster, and arming must not wait for them. */
@@ -271,7 +271,7 @@ static void start_detached(void *(*run)(void *), void *argument)
 {
     pthread_t thread;
 
-    if (pthread_create(&thread, NULL, run, argument) != 0) {
+    if (pthread_create(&thread, nullptr, run, argument) != 0) {
         _exit(1);
     }
     (void)pthread_detach(thread);
@@ -281,7 +281,7 @@ static void start_flush(uint64_t node)
 {
     uint64_t *argument = malloc(sizeof *argument);
 
-    if (argument == NULL) {
+    if (argument == nullptr) {
         _exit(1);
     }
     *argument = node;
@@ -304,7 +304,7 @@ static void *serve(void *unused)
         } else if (message.verb == GATE_TEST) {
             report(GATE_DONE, checked(syncfs(gate_fd)), 0);
         } else if (message.verb == GATE_DISARM) {
-            start_detached(disarm, NULL);
+            start_detached(disarm, nullptr);
         } else {
             assert(message.verb == GATE_FLUSH);
             start_flush(message.value);
@@ -337,7 +337,7 @@ static bool is_mounted(void)
     if (polled[1].fd < 0) {
         _exit(1);
     }
-    start_detached(serve, NULL);
+    start_detached(serve, nullptr);
     while (polled[0].revents == 0 && is_mounted()) {
         (void)poll(polled, 2, -1);
     }

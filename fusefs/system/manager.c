@@ -34,7 +34,7 @@ int manager_connect(int64_t timeout_ms, struct sd_bus **ret_bus)
 {
     int rc;
 
-    *ret_bus = NULL;
+    *ret_bus = nullptr;
     rc = geteuid() == 0 ? connect_to(PRIVATE_ADDRESS, ret_bus)
                         : sd_bus_open_system(ret_bus);
     rc = rc < 0 ? rc
@@ -49,7 +49,7 @@ int manager_connect_user(struct sd_bus **ret_bus)
     char address[64];
     int rc;
 
-    *ret_bus = NULL;
+    *ret_bus = nullptr;
     (void)snprintf(address, sizeof address,
                    "unix:path=/run/user/%u/systemd/private",
                    (unsigned)geteuid());
@@ -73,7 +73,7 @@ static bool await_handshake(sd_bus *bus)
     int rc = 1;
 
     while (rc > 0 && sd_bus_is_ready(bus) <= 0) {
-        rc = sd_bus_process(bus, NULL);
+        rc = sd_bus_process(bus, nullptr);
         rc = rc != 0 ? rc : sd_bus_wait(bus, QUERY_MS * UINT64_C(1000));
     }
     return rc > 0;
@@ -94,16 +94,16 @@ enum manager_state manager_get_state(void)
         [MANAGER_STOPPING] = "stopping",
     };
     enum manager_state state = MANAGER_UNKNOWN;
-    sd_bus *bus = NULL;
-    char *name = NULL;
+    sd_bus *bus = nullptr;
+    char *name = nullptr;
 
     if (sd_booted() > 0 && manager_connect_briefly(&bus) == 0 &&
         sd_bus_get_property_string(bus, MANAGER_NAME, MANAGER_PATH,
-                                   MANAGER_INTERFACE, "SystemState", NULL,
+                                   MANAGER_INTERFACE, "SystemState", nullptr,
                                    &name) >= 0) {
         state = MANAGER_RUNNING;
         for (unsigned i = 0; i < sizeof names / sizeof *names; i++) {
-            if (names[i] != NULL && strcmp(name, names[i]) == 0) {
+            if (names[i] != nullptr && strcmp(name, names[i]) == 0) {
                 state = (enum manager_state)i;
             }
         }
@@ -126,7 +126,7 @@ void manager_notify_ready(void)
 
 bool manager_is_in_unit(uint32_t tid, const char *prefix)
 {
-    char *unit = NULL;
+    char *unit = nullptr;
     bool is = sd_pid_get_unit((pid_t)tid, &unit) >= 0 &&
               strncmp(unit, prefix, strlen(prefix)) == 0;
 
@@ -146,21 +146,21 @@ bool manager_has_thread(uint32_t tid)
  * frees it. */
 static char *unit_of(pid_t pid, const char *suffix)
 {
-    char *unit = NULL;
+    char *unit = nullptr;
     const char *dot =
-        sd_pid_get_unit(pid, &unit) >= 0 ? strrchr(unit, '.') : NULL;
+        sd_pid_get_unit(pid, &unit) >= 0 ? strrchr(unit, '.') : nullptr;
 
-    if (dot != NULL && strcmp(dot, suffix) == 0) {
+    if (dot != nullptr && strcmp(dot, suffix) == 0) {
         return unit;
     }
     free(unit);
-    return NULL;
+    return nullptr;
 }
 
 static bool is_in_kind(pid_t pid, const char *suffix)
 {
     char *unit = unit_of(pid, suffix);
-    bool is = unit != NULL;
+    bool is = unit != nullptr;
 
     free(unit);
     return is;
@@ -179,15 +179,15 @@ bool manager_is_in_service(pid_t pid)
 bool manager_is_in_forking_service(void)
 {
     char *unit = unit_of(0, ".service");
-    sd_bus *bus = NULL;
-    char *path = NULL;
-    char *type = NULL;
-    bool is = unit != NULL &&
+    sd_bus *bus = nullptr;
+    char *path = nullptr;
+    char *type = nullptr;
+    bool is = unit != nullptr &&
               (sd_bus_path_encode(MANAGER_PATH "/unit", unit, &path) < 0 ||
                manager_connect(MANAGER_WAIT_MS, &bus) != 0 ||
                sd_bus_get_property_string(bus, MANAGER_NAME, path,
-                                          MANAGER_NAME ".Service", "Type", NULL,
-                                          &type) < 0 ||
+                                          MANAGER_NAME ".Service", "Type",
+                                          nullptr, &type) < 0 ||
                strcmp(type, "forking") == 0);
 
     free(type);

@@ -27,7 +27,7 @@ static int unit_init(struct unit *unit, const char *mountpoint)
 {
     int rc;
 
-    *unit = (struct unit){ .bus = NULL };
+    *unit = (struct unit){ .bus = nullptr };
     rc = unit_name_of_path(mountpoint, "mount", unit->name);
     return rc < 0 ? rc
                   : sd_bus_path_encode(MANAGER_PATH "/unit", unit->name,
@@ -51,12 +51,13 @@ static void unit_close(struct unit *unit)
 /* Returns the id of its job, 0 if it has none, or a negative errno. */
 static int64_t get_job(const struct unit *unit)
 {
-    sd_bus_message *reply = NULL;
+    sd_bus_message *reply = nullptr;
     uint32_t id = 0;
-    int rc = sd_bus_get_property(unit->bus, MANAGER_NAME, unit->path,
-                                 UNIT_INTERFACE, "Job", NULL, &reply, "(uo)");
+    int rc =
+        sd_bus_get_property(unit->bus, MANAGER_NAME, unit->path, UNIT_INTERFACE,
+                            "Job", nullptr, &reply, "(uo)");
 
-    rc = rc < 0 ? rc : sd_bus_message_read(reply, "(uo)", &id, NULL);
+    rc = rc < 0 ? rc : sd_bus_message_read(reply, "(uo)", &id, nullptr);
     (void)sd_bus_message_unref(reply);
     return rc < 0 ? rc : (int64_t)id;
 }
@@ -64,10 +65,10 @@ static int64_t get_job(const struct unit *unit)
 /* Returns whether it has that ActiveState, or a negative errno. */
 static int is_in_state(const struct unit *unit, const char *expected)
 {
-    char *state = NULL;
-    int rc =
-        sd_bus_get_property_string(unit->bus, MANAGER_NAME, unit->path,
-                                   UNIT_INTERFACE, "ActiveState", NULL, &state);
+    char *state = nullptr;
+    int rc = sd_bus_get_property_string(unit->bus, MANAGER_NAME, unit->path,
+                                        UNIT_INTERFACE, "ActiveState", nullptr,
+                                        &state);
 
     rc = rc < 0 ? rc : strcmp(state, expected) == 0;
     free(state);
@@ -77,10 +78,10 @@ static int is_in_state(const struct unit *unit, const char *expected)
 /* Returns whether the list has an entry, or a negative errno. */
 static int has_checks(const struct unit *unit, const char *list)
 {
-    sd_bus_message *reply = NULL;
+    sd_bus_message *reply = nullptr;
     int rc =
         sd_bus_get_property(unit->bus, MANAGER_NAME, unit->path, UNIT_INTERFACE,
-                            list, NULL, &reply, "a(sbbsi)");
+                            list, nullptr, &reply, "a(sbbsi)");
 
     rc = rc < 0 ? rc : sd_bus_message_enter_container(reply, 'a', "(sbbsi)");
     rc = rc < 0 ? rc : sd_bus_message_at_end(reply, false) == 0;
@@ -97,7 +98,7 @@ int64_t manager_unit_timeout_ms(const char *mountpoint)
     rc = rc < 0 ? rc
                 : sd_bus_get_property_trivial(unit.bus, MANAGER_NAME, unit.path,
                                               MANAGER_NAME ".Mount",
-                                              "TimeoutUSec", NULL, 't', &us);
+                                              "TimeoutUSec", nullptr, 't', &us);
     unit_close(&unit);
     return rc < 0                        ? 0
            : us == 0 || us == UINT64_MAX ? INT64_MAX
@@ -112,7 +113,7 @@ static bool has_run(const struct unit *unit)
 
     return sd_bus_get_property_trivial(
                unit->bus, MANAGER_NAME, unit->path, UNIT_INTERFACE,
-               "InactiveExitTimestampMonotonic", NULL, 't', &us) >= 0 &&
+               "InactiveExitTimestampMonotonic", nullptr, 't', &us) >= 0 &&
            us != 0;
 }
 
@@ -141,7 +142,7 @@ bool manager_unit_is_stopping(const char *mountpoint)
 
 static void free_names(char **names)
 {
-    for (size_t i = 0; names != NULL && names[i] != NULL; i++) {
+    for (size_t i = 0; names != nullptr && names[i] != nullptr; i++) {
         free(names[i]);
     }
     free(names);
@@ -155,10 +156,10 @@ static bool is_among(const char *name, char *const *names, const char *suffix)
         strcmp(name + length - strlen(suffix), suffix) != 0) {
         return false;
     }
-    while (names != NULL && *names != NULL && strcmp(*names, name) != 0) {
+    while (names != nullptr && *names != nullptr && strcmp(*names, name) != 0) {
         names++;
     }
-    return names != NULL && *names != NULL;
+    return names != nullptr && *names != nullptr;
 }
 
 /* Returns whether a unit in the list, such as "After", has a job and a name
@@ -167,21 +168,21 @@ static int has_job_in(const struct unit *unit,
                       const char *list,
                       const char *suffix)
 {
-    sd_bus_message *jobs = NULL;
-    char **others = NULL;
+    sd_bus_message *jobs = nullptr;
+    char **others = nullptr;
     const char *name;
     bool is_found = false;
     int rc = sd_bus_get_property_strv(unit->bus, MANAGER_NAME, unit->path,
-                                      UNIT_INTERFACE, list, NULL, &others);
+                                      UNIT_INTERFACE, list, nullptr, &others);
 
     rc = rc < 0 ? rc
                 : sd_bus_call_method(unit->bus, MANAGER_NAME, MANAGER_PATH,
-                                     MANAGER_INTERFACE, "ListJobs", NULL, &jobs,
-                                     "");
+                                     MANAGER_INTERFACE, "ListJobs", nullptr,
+                                     &jobs, "");
     rc = rc < 0 ? rc : sd_bus_message_enter_container(jobs, 'a', "(usssoo)");
     while (rc > 0 && !is_found) {
-        rc = sd_bus_message_read(jobs, "(usssoo)", NULL, &name, NULL, NULL,
-                                 NULL, NULL);
+        rc = sd_bus_message_read(jobs, "(usssoo)", nullptr, &name, nullptr,
+                                 nullptr, nullptr, nullptr);
         is_found = rc > 0 && is_among(name, others, suffix);
     }
     free_names(others);
@@ -259,8 +260,9 @@ int manager_unit_hasten(const char *mountpoint)
     rc = rc < 0 ? rc : check_early_start(&unit);
     rc = rc < 0 ? rc
                 : sd_bus_call_method(unit.bus, MANAGER_NAME, MANAGER_PATH,
-                                     MANAGER_INTERFACE, "StartUnit", NULL, NULL,
-                                     "ss", unit.name, "ignore-dependencies");
+                                     MANAGER_INTERFACE, "StartUnit", nullptr,
+                                     nullptr, "ss", unit.name,
+                                     "ignore-dependencies");
     unit_close(&unit);
     return rc < 0 ? rc : 0;
 }
@@ -268,23 +270,23 @@ int manager_unit_hasten(const char *mountpoint)
 void manager_unit_revive_dependents(const char *mountpoint)
 {
     struct unit unit;
-    char **names = NULL;
+    char **names = nullptr;
 
     if (unit_init(&unit, mountpoint) >= 0 &&
         manager_connect(PATIENCE_MS, &unit.bus) == 0) {
         (void)sd_bus_get_property_strv(unit.bus, MANAGER_NAME, unit.path,
-                                       UNIT_INTERFACE, "RequiredBy", NULL,
+                                       UNIT_INTERFACE, "RequiredBy", nullptr,
                                        &names);
     }
-    for (size_t i = 0; names != NULL && names[i] != NULL; i++) {
+    for (size_t i = 0; names != nullptr && names[i] != nullptr; i++) {
         struct unit other = { .bus = unit.bus };
 
         if (sd_bus_path_encode(MANAGER_PATH "/unit", names[i], &other.path) >=
                 0 &&
             is_in_state(&other, "failed") > 0) {
             (void)sd_bus_call_method(unit.bus, MANAGER_NAME, MANAGER_PATH,
-                                     MANAGER_INTERFACE, "StartUnit", NULL, NULL,
-                                     "ss", names[i], "fail");
+                                     MANAGER_INTERFACE, "StartUnit", nullptr,
+                                     nullptr, "ss", names[i], "fail");
         }
         free(other.path);
     }
@@ -297,7 +299,7 @@ void manager_unit_revive_dependents(const char *mountpoint)
 bool manager_unit_is_of_user(const char *mountpoint)
 {
     char name[UNIT_NAME_SIZE];
-    char *unit = NULL;
+    char *unit = nullptr;
     bool is = unit_name_of_path(mountpoint, "mount", name) == 0 &&
               sd_pid_get_user_unit(0, &unit) >= 0 && strcmp(unit, name) == 0;
 
@@ -316,7 +318,7 @@ static int start_unmounter(sd_bus *bus, const char *mountpoint)
                    checksum_extend_crc32c(0, mountpoint, strlen(mountpoint)));
     /* clang-format off */
     return sd_bus_call_method(bus, MANAGER_NAME, MANAGER_PATH,
-        MANAGER_INTERFACE, "StartTransientUnit", NULL, NULL,
+        MANAGER_INTERFACE, "StartTransientUnit", nullptr, nullptr,
         "ssa(sv)a(sa(sv))", name, "fail", 8,
         "Description", "s", "Gabion unmount at logout",
         "Type", "s", "oneshot",
@@ -335,7 +337,7 @@ static int start_unmounter(sd_bus *bus, const char *mountpoint)
 
 int manager_unit_end_with_user(const char *mountpoint)
 {
-    sd_bus *bus = NULL;
+    sd_bus *bus = nullptr;
     int rc = manager_connect_user(&bus);
 
     rc = rc < 0 ? rc : start_unmounter(bus, mountpoint);

@@ -122,7 +122,7 @@ int mount_query(struct mount_query_target target,
     polled.fd = pair[0];
     if (child > 0 && TEMP_FAILURE_RETRY(poll(&polled, 1, timeout_ms)) > 0) {
         (void)recv(pair[0], &reply, sizeof reply, 0);
-        (void)TEMP_FAILURE_RETRY(waitpid(child, NULL, 0));
+        (void)TEMP_FAILURE_RETRY(waitpid(child, nullptr, 0));
     } else if (child > 0) {
         (void)kill(child, SIGKILL);
     }

@@ -119,11 +119,11 @@ int mountpoint_list(const struct mountpoint_line *like,
     struct mountpoint_line parsed;
     int rc = table.rc;
 
-    *ret_lines = NULL;
+    *ret_lines = nullptr;
     *ret_n = 0;
     while (rc == 0 && mountpoint_next(&table, &parsed)) {
         if (mountpoint_is_gabion(&parsed) &&
-            (like == NULL || mountpoint_is_same_filesystem(like, &parsed))) {
+            (like == nullptr || mountpoint_is_same_filesystem(like, &parsed))) {
             rc = ARRAY_GROW(ret_lines, *ret_n);
             if (rc == 0) {
                 (*ret_lines)[(*ret_n)++] = parsed;
@@ -135,7 +135,7 @@ int mountpoint_list(const struct mountpoint_line *like,
 
 int mountpoint_update(struct mountpoint_line *mount)
 {
-    struct mountpoint_line *others = NULL;
+    struct mountpoint_line *others = nullptr;
     size_t n;
     int rc = update(mount);
 
@@ -237,8 +237,8 @@ bool mountpoint_is_covered(const char *path)
 
     (void)close_range(0, UINT_MAX, 0);
     (void)sigemptyset(&none);
-    (void)pthread_sigmask(SIG_SETMASK, &none, NULL);
-    (void)sigaction(SIGALRM, &action, NULL);
+    (void)pthread_sigmask(SIG_SETMASK, &none, nullptr);
+    (void)sigaction(SIGALRM, &action, nullptr);
     (void)alarm(PROBE_S);
     _exit(statfs(path, &unused) == 0 ||
                   (errno != ENOTCONN && errno != ECONNABORTED)
@@ -272,11 +272,11 @@ static char *resolve(const char *path)
     }
     if (length >= sizeof trimmed) {
         errno = ENAMETOOLONG;
-        return NULL;
+        return nullptr;
     }
     memcpy(trimmed, path, length);
     trimmed[length] = '\0';
-    return realpath(trimmed, NULL);
+    return realpath(trimmed, nullptr);
 }
 
 bool mountpoint_has_entries(const char *path)
@@ -285,7 +285,7 @@ bool mountpoint_has_entries(const char *path)
                : mountpoint_is_covered(path)
                    ? mountpoint_open_bare(path)
                    : open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    LOCAL_DIR(dir, bare, NULL);
+    LOCAL_DIR(dir, bare, nullptr);
 
     if (bare >= 0) {
         (void)close(bare);
@@ -338,14 +338,14 @@ int mountpoint_check(const char *path, char **ret_path, struct errmsg *msg)
     char *real = resolve(path);
     int rc;
 
-    if (real == NULL && errno == ENOTCONN) {
+    if (real == nullptr && errno == ENOTCONN) {
         errmsg_set(msg,
                    "mountpoint %s: stale mount, its client process has died; "
                    "unmount it with 'fusermount3 -u %s'",
                    path, path);
         return -ENOTCONN;
     }
-    if (real == NULL) {
+    if (real == nullptr) {
         rc = -errno;
         errmsg_set(msg, "mountpoint %s: %s", path, err_text(rc));
         return rc;
@@ -417,7 +417,7 @@ bool mountpoint_run(const char *program,
                     const char *option,
                     const char *mountpoint)
 {
-    const char *const argv[] = { program, option, "--", mountpoint, NULL };
+    const char *const argv[] = { program, option, "--", mountpoint, nullptr };
 
     return spawn_run(&(struct spawn){ .argv = argv }) == 0;
 }
@@ -436,15 +436,15 @@ int mountpoint_open_private(const char *type, const char *const *options)
     if (context < 0) {
         return -errno;
     }
-    for (; rc == 0 && options != NULL && *options != NULL; options += 2) {
+    for (; rc == 0 && options != nullptr && *options != nullptr; options += 2) {
         rc = (int)syscall(SYS_fsconfig, context,
-                          options[1] != NULL ? FSCONFIG_SET_STRING
-                                             : FSCONFIG_SET_FLAG,
+                          options[1] != nullptr ? FSCONFIG_SET_STRING
+                                                : FSCONFIG_SET_FLAG,
                           options[0], options[1], 0);
     }
     rc = rc != 0 ? rc
                  : (int)syscall(SYS_fsconfig, context, FSCONFIG_CMD_CREATE,
-                                NULL, NULL, 0);
+                                nullptr, nullptr, 0);
     rc = rc != 0 ? rc : (int)syscall(SYS_fsmount, context, FSMOUNT_CLOEXEC, 0);
     rc = rc >= 0 ? rc : -errno;
     (void)close(context);

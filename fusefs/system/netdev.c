@@ -16,15 +16,15 @@ static int add_entry(struct libmnt_fs *mount)
     bool is_bind = strcmp(mnt_fs_get_root(mount), "/") != 0;
     const char *source =
         is_bind ? mnt_fs_get_target(mount) : mnt_fs_get_source(mount);
-    int rc = update != NULL && entry != NULL ? 0 : -ENOMEM;
+    int rc = update != nullptr && entry != nullptr ? 0 : -ENOMEM;
 
     rc = rc != 0 ? rc : mnt_fs_set_source(entry, source);
     rc = rc != 0 ? rc : mnt_fs_set_target(entry, mnt_fs_get_target(mount));
     rc = rc != 0 ? rc : mnt_fs_set_options(entry, "_netdev");
     rc = rc != 0
              ? rc
-             : mnt_update_set_fs(update, is_bind ? MS_BIND : 0, NULL, entry);
-    rc = rc != 0 ? rc : mnt_update_table(update, NULL);
+             : mnt_update_set_fs(update, is_bind ? MS_BIND : 0, nullptr, entry);
+    rc = rc != 0 ? rc : mnt_update_table(update, nullptr);
     mnt_unref_fs(entry);
     mnt_free_update(update);
     return rc > 0 ? -EINVAL : rc;
@@ -40,10 +40,10 @@ int netdev_mark(const char *mountpoint)
         return 0;
     }
     mounts = mnt_new_table_from_file(MOUNTPOINT_TABLE);
-    mount = mounts != NULL
+    mount = mounts != nullptr
                 ? mnt_table_find_target(mounts, mountpoint, MNT_ITER_BACKWARD)
-                : NULL;
-    rc = mount != NULL ? add_entry(mount) : -ENOENT;
+                : nullptr;
+    rc = mount != nullptr ? add_entry(mount) : -ENOENT;
     mnt_unref_table(mounts);
     return rc;
 }

@@ -49,7 +49,7 @@ static void prepend(struct walk *walk, const char *start)
 {
     char joined[sizeof walk->path];
     int length = snprintf(joined, sizeof joined, "%s/%s", start,
-                          walk->rest != NULL ? walk->rest : "");
+                          walk->rest != nullptr ? walk->rest : "");
 
     walk->rest = strcpy(walk->path, joined); /* NOLINT: the sizes are equal */
     if (length < 0 || (size_t)length >= sizeof joined) {
@@ -87,7 +87,7 @@ static bool reaches(const char *path, struct goal goal)
     while (walk.dir >= 0 && examine(walk.dir, "", &status)) {
         is_found = device_of(&status) == goal.device &&
                    (goal.ino == 0 || status.stx_ino == goal.ino);
-        if (is_found || walk.rest == NULL) {
+        if (is_found || walk.rest == nullptr) {
             break;
         }
         step(&walk);

@@ -94,7 +94,7 @@ static int describe_scope(sd_bus_message *call,
 static int start_scope(const struct process_set *processes,
                        const char *mountpoint)
 {
-    sd_bus_message *call = NULL;
+    sd_bus_message *call = nullptr;
     sd_bus *bus;
     int rc = manager_connect(MANAGER_WAIT_MS, &bus);
 
@@ -104,7 +104,7 @@ static int start_scope(const struct process_set *processes,
                                             "StartTransientUnit");
     }
     rc = rc < 0 ? rc : describe_scope(call, processes, mountpoint);
-    rc = rc < 0 ? rc : sd_bus_call(bus, call, 0, NULL, NULL);
+    rc = rc < 0 ? rc : sd_bus_call(bus, call, 0, nullptr, nullptr);
     (void)sd_bus_message_unref(call);
     (void)sd_bus_close_unref(bus);
     return rc < 0 ? rc : 0;
@@ -123,7 +123,7 @@ static int move(const struct process_set *processes, const char *mountpoint)
     while (rc == 0 &&
            !manager_is_in_unit((uint32_t)processes->threads[0], SCOPE_PREFIX)) {
         rc = clock_mono_ms() < deadline_ms ? 0 : -ETIMEDOUT;
-        (void)poll(NULL, 0, POLL_MS);
+        (void)poll(nullptr, 0, POLL_MS);
     }
     return rc;
 }
@@ -150,14 +150,14 @@ static void add_children_of_threads(struct process_set *family, pid_t process)
     char text[64];
 
     (void)snprintf(text, sizeof text, "/proc/%d/task/*/children", (int)process);
-    (void)glob(text, GLOB_NOSORT, NULL, &lists); /* NOLINT: no tilde */
+    (void)glob(text, GLOB_NOSORT, nullptr, &lists); /* NOLINT: no tilde */
     for (size_t i = 0; i < lists.gl_pathc; i++) {
         FILE *list = fopen(lists.gl_pathv[i], "re");
 
-        while (list != NULL && fscanf(list, "%20s", text) == 1) {
-            process_set_add_family(family, (pid_t)strtol(text, NULL, 10));
+        while (list != nullptr && fscanf(list, "%20s", text) == 1) {
+            process_set_add_family(family, (pid_t)strtol(text, nullptr, 10));
         }
-        if (list != NULL) {
+        if (list != nullptr) {
             (void)fclose(list);
         }
     }

@@ -60,8 +60,8 @@ bool subtree_is_possible(void)
     if (context >= 0) {
         (void)close(context);
     }
-    return context >= 0 &&
-           checked(syscall(SYS_mount_setattr, -1, "", 0, NULL, 0)) == -EINVAL;
+    return context >= 0 && checked(syscall(SYS_mount_setattr, -1, "", 0,
+                                           nullptr, 0)) == -EINVAL;
 }
 
 struct option_pairs {
@@ -88,7 +88,7 @@ static void add_labels(struct option_pairs *pairs, char *flags)
             *flags++ = '\0';
         }
         key = strsep(&value, "=");
-        if (value != NULL) {
+        if (value != nullptr) {
             value += *value == '"';
             value[strcspn(value, "\"")] = '\0';
             add(pairs, key, value);
@@ -115,13 +115,13 @@ int subtree_open(const struct subtree_filesystem *filesystem)
     add(&pairs, "rootmode", "40000");
     add(&pairs, "user_id", "0");
     add(&pairs, "group_id", group);
-    add(&pairs, "default_permissions", NULL);
-    add(&pairs, "allow_other", NULL);
+    add(&pairs, "default_permissions", nullptr);
+    add(&pairs, "allow_other", nullptr);
     if (filesystem->is_fuseblk) {
         add(&pairs, "blksize", "4096");
     }
     if (filesystem->is_read_only) {
-        add(&pairs, "ro", NULL);
+        add(&pairs, "ro", nullptr);
     }
     add_labels(&pairs, flags);
     return mountpoint_open_private(filesystem->is_fuseblk ? "fuseblk" : "fuse",
@@ -186,13 +186,14 @@ int subtree_allow_writes(int top)
 {
     int context = checked(
         syscall(SYS_fspick, top, "", FSPICK_EMPTY_PATH | FSPICK_CLOEXEC));
-    int rc = context < 0 ? context
-                         : checked(syscall(SYS_fsconfig, context,
-                                           FSCONFIG_SET_FLAG, "rw", NULL, 0));
+    int rc = context < 0
+                 ? context
+                 : checked(syscall(SYS_fsconfig, context, FSCONFIG_SET_FLAG,
+                                   "rw", nullptr, 0));
 
     if (rc == 0) {
         rc = checked(syscall(SYS_fsconfig, context, FSCONFIG_CMD_RECONFIGURE,
-                             NULL, NULL, 0));
+                             nullptr, nullptr, 0));
     }
     if (context >= 0) {
         (void)close(context);
@@ -211,13 +212,14 @@ static int enter_private_namespace(void)
     if (unshare(CLONE_NEWNS) != 0) {
         return -errno;
     }
-    if (mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) == 0) {
+    if (mount(nullptr, "/", nullptr, MS_REC | MS_PRIVATE, nullptr) == 0) {
         return 0;
     }
     /* cppcheck-suppress resourceLeak ; the process is about to exit */
     self = open("/proc/self/ns/mnt", O_RDONLY | O_CLOEXEC);
     return self >= 0 && setns(self, CLONE_NEWNS) == 0
-               ? checked(mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL))
+               ? checked(
+                     mount(nullptr, "/", nullptr, MS_REC | MS_PRIVATE, nullptr))
                : -errno;
 }
 

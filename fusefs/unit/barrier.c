@@ -94,7 +94,7 @@ static int set_immutable(int dir, bool is_immutable)
  * empty. NOLINTNEXTLINE(misc-no-recursion) */
 static bool watch(int group, int dir, unsigned depth, unsigned *n_left)
 {
-    LOCAL_DIR(stream, dir, NULL);
+    LOCAL_DIR(stream, dir, nullptr);
     bool is_empty = stream.rc == 0;
 
     assert(depth <= DEPTH_MAX);
@@ -116,7 +116,7 @@ static bool watch(int group, int dir, unsigned depth, unsigned *n_left)
     if (group >= 0 &&
         fanotify_mark(group, FAN_MARK_ADD,
                       FAN_OPEN_PERM | FAN_ONDIR | FAN_EVENT_ON_CHILD, dir,
-                      NULL) != 0 &&
+                      nullptr) != 0 &&
         depth == 0) {
         log_warn("cannot watch the directory error=\"%s\"", err_text(errno));
     }
@@ -143,7 +143,8 @@ static void forbid_search(struct barrier *barrier, int dir)
 static int open_unmarked(const struct barrier *barrier)
 {
     if (barrier->group >= 0) {
-        (void)fanotify_mark(barrier->group, FAN_MARK_FLUSH, 0, AT_FDCWD, NULL);
+        (void)fanotify_mark(barrier->group, FAN_MARK_FLUSH, 0, AT_FDCWD,
+                            nullptr);
     }
     return mountpoint_open_bare(barrier->mountpoint);
 }
@@ -252,7 +253,7 @@ static void *answer_all(void *context)
     for (;;) {
         answer(context);
     }
-    return NULL;
+    return nullptr;
 }
 
 /* ----------------------------------------------------------------- the boot */
@@ -276,16 +277,16 @@ static void *hasten(void *context)
             ready_ms = INT64_MAX;
         }
         if (!is_near && rc != -EAGAIN) {
-            return NULL;
+            return nullptr;
         }
-        (void)poll(NULL, 0, CHECK_MS);
+        (void)poll(nullptr, 0, CHECK_MS);
     }
 }
 
 static void start_thread(void *(*run)(void *), struct barrier *barrier)
 {
     pthread_t thread;
-    int rc = -pthread_create(&thread, NULL, run, barrier);
+    int rc = -pthread_create(&thread, nullptr, run, barrier);
 
     if (rc != 0) {
         log_error("cannot start a thread error=\"%s\"", err_text(rc));
@@ -361,7 +362,7 @@ static bool could_write(pid_t pid)
     size_t n = process_read(pid, "cmdline", line, sizeof line);
 
     return pid != 1 && n > 0 && line[0] != '@' &&
-           memmem(line, n, BARRIER_OPTION, sizeof BARRIER_OPTION) == NULL;
+           memmem(line, n, BARRIER_OPTION, sizeof BARRIER_OPTION) == nullptr;
 }
 
 static bool has_outlived_others(void)
@@ -438,7 +439,7 @@ int barrier_run(const char *mountpoint)
         return DAEMON_EXIT_USAGE;
     }
     (void)pthread_setname_np(pthread_self(), "gabion-barrier");
-    barrier.may_create = getenv(IS_BIND) == NULL; /* NOLINT: one thread */
+    barrier.may_create = getenv(IS_BIND) == nullptr; /* NOLINT: one thread */
     barrier.group = fanotify_init(FAN_CLASS_CONTENT | FAN_CLOEXEC,
                                   O_RDONLY | O_NONBLOCK | O_CLOEXEC);
     if (barrier.group < 0) {

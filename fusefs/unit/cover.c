@@ -101,7 +101,7 @@ static bool await_signal(const struct cover *cover, int64_t timeout_ms)
 {
     const struct timespec timeout = { timeout_ms / 1000,
                                       timeout_ms % 1000 * 1000000 };
-    int signal = sigtimedwait(&cover->signals, NULL, &timeout);
+    int signal = sigtimedwait(&cover->signals, nullptr, &timeout);
 
     return signal > 0 && signal != SIGCHLD;
 }
@@ -159,7 +159,7 @@ static int finish(struct cover *cover, int code)
 
         cover->server.is_covered = true;
         daemon_report(&cover->daemon, 0);
-        (void)poll(NULL, 0, LINGER_MS);
+        (void)poll(nullptr, 0, LINGER_MS);
         if (is_late && !cover->is_stopping) {
             manager_unit_revive_dependents(cover->mountpoint);
         }
@@ -188,8 +188,8 @@ static int prepare(struct cover *cover)
     int rc;
 
     cover->signals = SIGNAL_SET_BLOCKED(SIGINT, SIGTERM, SIGHUP, SIGCHLD);
-    if (asprintf(&defaults, "retry=infinity,%s", others != NULL ? others : "") <
-        0) {
+    if (asprintf(&defaults, "retry=infinity,%s",
+                 others != nullptr ? others : "") < 0) {
         return -ENOMEM;
     }
     rc = setenv(DEFAULTS, defaults, 1) == 0 ? 0 : -errno; /* NOLINT: likewise */

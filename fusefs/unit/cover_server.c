@@ -203,11 +203,11 @@ static void *serve(void *context)
         release(server, &waiters);
     }
     free(waiters.all);
-    return NULL;
+    return nullptr;
 }
 
 int cover_server_start(struct cover_server *server)
 {
     assert(server->device >= 0 && !server->is_covered);
-    return -pthread_create(&server->thread, NULL, serve, server);
+    return -pthread_create(&server->thread, nullptr, serve, server);
 }

@@ -59,7 +59,7 @@ static enum s3_error check_expected_owner(struct s3_request *request,
 {
     const char *expected = s3_header(request, header);
 
-    if (expected != NULL &&
+    if (expected != nullptr &&
         strcmp(expected, owner_name(request, bucket, OWNER_OF_BUCKET)) != 0) {
         return s3_fail(request, S3_ACCESS_DENIED,
                        "The bucket does not belong to %s.", expected);
@@ -93,7 +93,7 @@ static bool changes_key(const struct s3_request *request)
 {
     const struct action *action = action_of(request->operation, false);
 
-    return request->key != NULL && action != NULL &&
+    return request->key != nullptr && action != nullptr &&
            (request->operation == S3_OP_DELETE_OBJECT ||
             strcmp(action->name, "s3:PutObject") == 0);
 }
@@ -105,14 +105,14 @@ static bool changes_key(const struct s3_request *request)
 static bool may_configure_new_bucket(struct s3_request *request)
 {
     const char *lock = s3_header(request, "x-amz-bucket-object-lock-enabled");
-    bool locks = lock != NULL && strcasecmp(lock, "true") == 0;
+    bool locks = lock != nullptr && strcasecmp(lock, "true") == 0;
     const struct {
         bool is_needed;
         enum s3_operation operation;
     } rights[] = {
         { locks, S3_OP_PUT_OBJECT_LOCK_CONFIGURATION },
         { locks, S3_OP_PUT_BUCKET_VERSIONING },
-        { s3_header(request, "x-amz-object-ownership") != NULL,
+        { s3_header(request, "x-amz-object-ownership") != nullptr,
           S3_OP_PUT_BUCKET_OWNERSHIP_CONTROLS },
     };
 
@@ -128,11 +128,11 @@ static bool may_configure_new_bucket(struct s3_request *request)
 
 static enum s3_error check_new_bucket(struct s3_request *request)
 {
-    if (request->user != NULL && request->user->is_read_only) {
+    if (request->user != nullptr && request->user->is_read_only) {
         return s3_refuse(request, "read-only", S3_ACCESS_DENIED);
     }
     if (owner_is_confined(request) &&
-        !owner_path_contains(request, request->bucket_name, NULL)) {
+        !owner_path_contains(request, request->bucket_name, nullptr)) {
         return s3_refuse(request, "path", S3_ACCESS_DENIED);
     }
     return decide_for_user(request, S3_OP_CREATE_BUCKET,
@@ -147,7 +147,7 @@ static enum s3_error check_path(struct s3_request *request,
 {
     const struct action *action = action_of(request->operation, false);
     const struct admission_view view = admission_view_of(request, bucket);
-    bool lists = action != NULL && action->scope == ACTION_ON_LISTING;
+    bool lists = action != nullptr && action->scope == ACTION_ON_LISTING;
     enum s3_error error = owner_check_path(request, bucket);
 
     if (error == S3_ACCESS_DENIED) {
@@ -165,18 +165,18 @@ static bool may_delete_some(const struct query *query)
     const struct bucket_policy *policy =
         decision_policy(request, query->bucket);
 
-    if (request->user != NULL && request->user->is_read_only) {
+    if (request->user != nullptr && request->user->is_read_only) {
         return false;
     }
     if (owner_is_confined(request)) {
         return access_lists_bucket(request, query->bucket);
     }
     return user_has_policy(request->user) ||
-           owner_has_rights(request, query->bucket, NULL) ||
+           owner_has_rights(request, query->bucket, nullptr) ||
            s3_acl_grants(request, query->bucket, query->bucket->settings->acl,
                          false, PERMISSION_WRITE) ||
-           (policy != NULL && bucket_policy_may_allow(policy, request->user,
-                                                      S3_OP_DELETE_OBJECT));
+           (policy != nullptr && bucket_policy_may_allow(policy, request->user,
+                                                         S3_OP_DELETE_OBJECT));
 }
 
 static enum s3_error check_request(struct s3_request *request,
@@ -187,7 +187,7 @@ static enum s3_error check_request(struct s3_request *request,
                            .operation = request->operation,
                            .bucket = bucket };
 
-    if (action == NULL) {
+    if (action == nullptr) {
         return S3_ACCESS_DENIED;
     }
     if (request->operation == S3_OP_DELETE_OBJECTS) {
@@ -267,7 +267,7 @@ enum s3_error access_explain(struct s3_request *request,
         return access_lists_all_buckets(request) ? S3_OK : refuse(request);
     }
     error = check_rules(request);
-    if (error == S3_OK && request->key != NULL) {
+    if (error == S3_OK && request->key != nullptr) {
         error = check(&query);
     }
     return error == S3_OK && changes_key(request)
@@ -334,8 +334,8 @@ static enum s3_error conceal(struct s3_request *request,
                      error == S3_METHOD_NOT_ALLOWED;
 
     if (is_absent && decide(&listing) != DECISION_ALLOWED) {
-        request->error_message = NULL;
-        request->error_details = NULL;
+        request->error_message = nullptr;
+        request->error_details = nullptr;
         return refuse(request);
     }
     return error;
@@ -530,8 +530,8 @@ enum s3_error access_check_upload(struct s3_request *request,
                            .key = request->key };
     bool has_own_action = implied_by(request->operation) == S3_OP_UPLOAD_PART;
 
-    if ((request->user != NULL ? user_has_id(request->user, initiator)
-                               : initiator == 0) ||
+    if ((request->user != nullptr ? user_has_id(request->user, initiator)
+                                  : initiator == 0) ||
         owner_has_rights(request, request->bucket, request->key) ||
         (has_own_action && decision_policy_allows(&query))) {
         return S3_OK;
@@ -569,7 +569,7 @@ static enum s3_error check_new_object(struct s3_request *request,
          decide_as(query, S3_OP_PUT_OBJECT_LEGAL_HOLD) != DECISION_ALLOWED)) {
         return refuse(request);
     }
-    query.object = NULL;
+    query.object = nullptr;
     return check(&query);
 }
 
@@ -587,7 +587,7 @@ static enum s3_error set_new_acl(struct s3_request *request,
         return error;
     }
     acl->owner = access_new_owner(request, key);
-    if (ownership >= OWNERSHIP_BUCKET_OWNER_PREFERRED && canned != NULL &&
+    if (ownership >= OWNERSHIP_BUCKET_OWNER_PREFERRED && canned != nullptr &&
         strcmp(canned, "bucket-owner-full-control") == 0) {
         acl->owner = OWNER_OF_BUCKET;
         return s3_acl_set(request, bucket, &grants, acl);
@@ -633,8 +633,8 @@ enum s3_error access_new_object(struct s3_request *request, struct put *put)
     }
     drop_ignored_grants(request, put);
     put->mode = s3_acl_file_mode(put->record->acl);
-    put->uid = user != NULL ? user->uid : request->bucket->info.uid;
-    put->gid = user != NULL ? user->gid : request->bucket->info.gid;
+    put->uid = user != nullptr ? user->uid : request->bucket->info.uid;
+    put->gid = user != nullptr ? user->gid : request->bucket->info.gid;
     return check_new_object(request, put);
 }
 
@@ -675,7 +675,7 @@ enum s3_error access_new_bucket(struct s3_request *request,
     if (error != S3_OK) {
         return error;
     }
-    if (ownership != NULL) {
+    if (ownership != nullptr) {
         settings->ownership = ownership_parse(ownership);
         if (settings->ownership == OWNERSHIP_NOT_SET) {
             return s3_fail(request, S3_INVALID_ARGUMENT,
@@ -684,7 +684,7 @@ enum s3_error access_new_bucket(struct s3_request *request,
     }
     error = s3_acl_set(request, &bucket, &grants, settings->acl);
     if (error == S3_ACCESS_DENIED) { /* headers cannot name another owner */
-        request->error_message = NULL;
+        request->error_message = nullptr;
         return S3_INVALID_BUCKET_ACL_WITH_BLOCK;
     }
     if (error != S3_OK) {
@@ -711,7 +711,7 @@ enum s3_error access_new_bucket(struct s3_request *request,
 
 bool access_owns_bucket(struct s3_request *request, const struct bucket *bucket)
 {
-    return owner_has_rights(request, bucket, NULL) &&
+    return owner_has_rights(request, bucket, nullptr) &&
            owner_check_path(request, bucket) == S3_OK;
 }
 
@@ -721,7 +721,7 @@ bool access_lists_bucket(struct s3_request *request,
     if (owner_is_confined(request) && owner_path_is_in(request, bucket->name)) {
         return owner_check_path(request, bucket) == S3_OK;
     }
-    return owner_has_rights(request, bucket, NULL) ||
+    return owner_has_rights(request, bucket, nullptr) ||
            (user_has_policy(request->user) && !owner_is_confined(request));
 }
 
@@ -734,7 +734,7 @@ uint64_t access_new_owner(const struct s3_request *request, const char *key)
 {
     const struct bucket *bucket = request->bucket;
 
-    if (request->user == NULL || user_has_policy(request->user) ||
+    if (request->user == nullptr || user_has_policy(request->user) ||
         owner_has_rights(request, bucket, key) ||
         bucket->settings->ownership == OWNERSHIP_BUCKET_OWNER_ENFORCED) {
         return OWNER_OF_BUCKET;
@@ -749,7 +749,8 @@ const char *access_owner_name(struct s3_request *request, uint64_t owner)
         owner_name(request, bucket, owner_of_object(request, bucket, owner));
 
     /* The user may have been removed between the two lookups. */
-    return name != NULL ? name : owner_name(request, bucket, OWNER_OF_BUCKET);
+    return name != nullptr ? name
+                           : owner_name(request, bucket, OWNER_OF_BUCKET);
 }
 
 void access_write_owner(struct xml_writer *xml,

@@ -27,13 +27,13 @@ static void write_grant(struct s3_request *request,
     const char *uri = grants_group_uri(grant->group);
     const char *name = grant->group == GRANTEE_USER
                            ? owner_name(request, request->bucket, grant->user)
-                           : NULL;
+                           : nullptr;
 
-    if (uri == NULL && name == NULL) {
+    if (uri == nullptr && name == nullptr) {
         return;
     }
     xml_open(xml, "Grant");
-    xml_open_typed(xml, "Grantee", uri != NULL ? "Group" : "CanonicalUser");
+    xml_open_typed(xml, "Grantee", uri != nullptr ? "Group" : "CanonicalUser");
     xml_add(xml, "URI", uri);
     xml_add(xml, "ID", name);
     xml_add(xml, "DisplayName", name);
@@ -250,7 +250,7 @@ enum s3_error handle_get_bucket_ownership_controls(struct s3_request *request)
     const char *name = ownership_name(request->bucket->settings->ownership);
     struct xml_writer xml;
 
-    if (name == NULL) {
+    if (name == nullptr) {
         return S3_OWNERSHIP_CONTROLS_NOT_FOUND;
     }
     xml_begin(&xml, request->arena, "OwnershipControls");
@@ -283,7 +283,7 @@ enum s3_error handle_put_bucket_ownership_controls(struct s3_request *request)
         return error;
     }
     name = xml_child_text(xml_child(root, "Rule"), "ObjectOwnership");
-    ownership = name != NULL ? ownership_parse(name) : OWNERSHIP_NOT_SET;
+    ownership = name != nullptr ? ownership_parse(name) : OWNERSHIP_NOT_SET;
     if (ownership == OWNERSHIP_NOT_SET || xml_count(root, "Rule") != 1) {
         return S3_MALFORMED_XML;
     }

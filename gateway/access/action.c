@@ -151,7 +151,7 @@ static const char *const unimplemented[] = {
     "s3:ReplicateDelete",
     "s3:ReplicateObject",
     "s3:ReplicateTags",
-    NULL,
+    nullptr,
 };
 
 /* Amazon's families of actions for features that the gateway lacks as a whole.
@@ -171,7 +171,7 @@ static const char *const unimplemented_families[] = {
     "s3:ListTagsForResource",
     "s3:PauseReplication",
     "s3:UpdateObjectEncryption",
-    NULL,
+    nullptr,
 };
 
 /* Only identity policies can name these. A temporary key changes nothing. */
@@ -186,15 +186,15 @@ const struct action *action_of(enum s3_operation operation, bool has_version)
     if (s3_operation_is_sts(operation)) {
         return &sts_actions[operation - S3_OP_ASSUME_ROLE];
     }
-    if (has_version && version_actions[operation].name != NULL) {
+    if (has_version && version_actions[operation].name != nullptr) {
         return &version_actions[operation];
     }
-    return actions[operation].name != NULL ? &actions[operation] : NULL;
+    return actions[operation].name != nullptr ? &actions[operation] : nullptr;
 }
 
 static bool matches(const char *pattern, const char *name)
 {
-    return name != NULL && wildcard_match_any_case(pattern, name);
+    return name != nullptr && wildcard_match_any_case(pattern, name);
 }
 
 bool action_pattern_is_known(const char *pattern)
@@ -205,12 +205,12 @@ bool action_pattern_is_known(const char *pattern)
             return true;
         }
     }
-    for (size_t i = 0; unimplemented[i] != NULL; i++) {
+    for (size_t i = 0; unimplemented[i] != nullptr; i++) {
         if (matches(pattern, unimplemented[i])) {
             return true;
         }
     }
-    for (size_t i = 0; unimplemented_families[i] != NULL; i++) {
+    for (size_t i = 0; unimplemented_families[i] != nullptr; i++) {
         if (matches(unimplemented_families[i], pattern)) {
             return true;
         }

@@ -29,9 +29,9 @@ struct admission_view admission_view_of(const struct s3_request *request,
     return (struct admission_view){
         .client = request->store->client,
         .bucket = bucket,
-        .uid = user != NULL ? user->uid : NO_ID,
-        .gid = user != NULL ? user->gid : NO_ID,
-        .is_bucket_uid = user != NULL && request->admin != NULL &&
+        .uid = user != nullptr ? user->uid : NO_ID,
+        .gid = user != nullptr ? user->gid : NO_ID,
+        .is_bucket_uid = user != nullptr && request->admin != nullptr &&
                          strcmp(user->name, request->admin) == 0,
     };
 }
@@ -167,7 +167,7 @@ static bool is_given_away(const struct admission_view *view,
     bool is_given =
         directory->uid != view->bucket->info.uid &&
         annotation_decode(&arena, directory->annotation, &annotation) == 0 &&
-        annotation->creator != NULL &&
+        annotation->creator != nullptr &&
         annotation->creator->uid != directory->uid;
 
     arena_close(&arena);
@@ -292,7 +292,7 @@ static size_t prefix_size(const char *key, size_t size)
 {
     const char *slash = memrchr(key, '/', size);
 
-    return slash != NULL ? (size_t)(slash - key) + 1 : 0;
+    return slash != nullptr ? (size_t)(slash - key) + 1 : 0;
 }
 
 /* Make `view->path` describe the directories of a valid key, including the one
@@ -684,7 +684,7 @@ int admission_check_key(struct admission_view *view,
         return 0;
     }
     rc =
-        *rest != '\0' && strchr(rest, '/') == NULL
+        *rest != '\0' && strchr(rest, '/') == nullptr
             ? check_occupant(view, key,
                              (struct fs_name){ passage.parent, rest }, &passage)
             : -ENOENT;

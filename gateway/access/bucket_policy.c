@@ -32,7 +32,7 @@ static bool selects_user(const struct policy_statement *statement,
                          struct wildcard_syntax syntax)
 {
     syntax.has_variables = false;
-    return selects(&statement->principals, user != NULL ? user->name : "",
+    return selects(&statement->principals, user != nullptr ? user->name : "",
                    &syntax);
 }
 
@@ -40,7 +40,7 @@ static bool selects_action(const struct policy_statement *statement,
                            const struct action *action,
                            struct wildcard_syntax syntax)
 {
-    assert(action != NULL);
+    assert(action != nullptr);
     syntax.has_variables = false;
     syntax.ignores_case = true;
     return selects(&statement->actions, action->name, &syntax);
@@ -55,7 +55,7 @@ static bool is_public(const struct policy_statement *statement)
     }
     /* Only an identity policy has an Allow with negated principals. */
     return statement->is_allow && !statement->principals.is_negated &&
-           selects_user(statement, NULL, plain_syntax);
+           selects_user(statement, nullptr, plain_syntax);
 }
 
 /* Whether a text is the name, or an ARN that ends with it or has it as the
@@ -65,16 +65,16 @@ static bool is_name(const char *text, const char *name)
     const char *last = strrchr(text, '/');
     size_t length = strlen(name);
 
-    if (last == NULL && strncmp(text, IAM_ARN, strlen(IAM_ARN)) == 0) {
+    if (last == nullptr && strncmp(text, IAM_ARN, strlen(IAM_ARN)) == 0) {
         text += strlen(IAM_ARN);
         return strncasecmp(text, name, length) == 0 && text[length] == ':';
     }
-    return strcasecmp(last != NULL ? last + 1 : text, name) == 0;
+    return strcasecmp(last != nullptr ? last + 1 : text, name) == 0;
 }
 
 static bool has_user_variable(const char *text)
 {
-    return strcasestr(text, "${aws:user") != NULL;
+    return strcasestr(text, "${aws:user") != nullptr;
 }
 
 static bool condition_names(const struct policy_condition *condition,
@@ -110,16 +110,16 @@ static bool applies(const struct bucket_policy *policy,
                     const struct wildcard_syntax *syntax)
 {
     const struct action *action =
-        action_of(query->operation, query->version_id != NULL);
+        action_of(query->operation, query->version_id != nullptr);
     const struct user *user = query->request->user;
     bool is_nameless = hides_name(policy, statement, &statement->principals);
     struct wildcard_syntax of_resources = *syntax;
     bool is_match;
 
     if (hides_name(policy, statement, &statement->resources)) {
-        of_resources.user = NULL;
+        of_resources.user = nullptr;
     }
-    is_match = selects_user(statement, is_nameless ? NULL : user, *syntax) &&
+    is_match = selects_user(statement, is_nameless ? nullptr : user, *syntax) &&
                selects_action(statement, action, *syntax) &&
                selects(&statement->resources, resource, &of_resources);
     for (size_t i = 0;
@@ -128,7 +128,7 @@ static bool applies(const struct bucket_policy *policy,
         const struct policy_condition *condition = &statement->conditions[i];
 
         is_match =
-            policy->is_for_namesake && user != NULL &&
+            policy->is_for_namesake && user != nullptr &&
                     condition_names(condition, user->name, true)
                 ? !statement->is_allow
                 : policy_condition_holds(condition, query, statement->is_allow,
@@ -146,20 +146,20 @@ enum policy_effect bucket_policy_find(
     const struct user *user = request->user;
     const char *resource = query->bucket->name;
     int64_t n_steps_max =
-        user != NULL && request->operation == S3_OP_DELETE_OBJECTS
+        user != nullptr && request->operation == S3_OP_DELETE_OBJECTS
             ? BULK_STEPS_MAX
             : BUCKET_POLICY_STEPS_MAX;
     int64_t n_steps_left = n_steps_max - request->n_policy_steps;
     struct wildcard_syntax syntax = {
         .has_wildcards = true,
         .has_variables = policy->has_variables,
-        .user = user != NULL ? user->name : NULL,
+        .user = user != nullptr ? user->name : nullptr,
         .n_steps_left = &n_steps_left,
     };
     enum policy_effect effect = POLICY_NO_EFFECT;
 
-    *ret_statement = NULL;
-    if (query->key != NULL) {
+    *ret_statement = nullptr;
+    if (query->key != nullptr) {
         resource = arena_printf(request->arena, "%s/%s", resource, query->key);
     }
     for (size_t i = 0;
@@ -175,7 +175,7 @@ enum policy_effect bucket_policy_find(
     }
     request->n_policy_steps = n_steps_max - n_steps_left;
     if (n_steps_left < 0) {
-        *ret_statement = NULL;
+        *ret_statement = nullptr;
         return POLICY_DENY;
     }
     return effect;
@@ -189,7 +189,7 @@ bool bucket_policy_may_allow(const struct bucket_policy *policy,
         const struct policy_statement *statement = &policy->statements[i];
 
         if (statement->is_allow &&
-            selects_user(statement, policy->is_for_namesake ? NULL : user,
+            selects_user(statement, policy->is_for_namesake ? nullptr : user,
                          plain_syntax) &&
             (selects_action(statement, action_of(operation, false),
                             plain_syntax) ||

@@ -36,7 +36,7 @@ static bool refuse(struct parser *parser, const char *reason, const char *what)
 /* The language treats a single value like an array of one. */
 static size_t count_items(const json_t *json)
 {
-    return json_is_array(json) ? json_array_size(json) : json != NULL;
+    return json_is_array(json) ? json_array_size(json) : json != nullptr;
 }
 
 static json_t *get_item(json_t *json, size_t index)
@@ -60,7 +60,7 @@ static const char *scalar_text(struct arena *arena, const json_t *json)
     if (json_is_boolean(json)) {
         return json_is_true(json) ? "true" : "false";
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Append the one or more values of the element `name` to a list. */
@@ -80,7 +80,7 @@ static bool parse_values(struct parser *parser,
     for (size_t i = 0; i < n; i++) {
         const char *text = scalar_text(parser->arena, get_item(json, i));
 
-        if (text == NULL) {
+        if (text == nullptr) {
             return refuse(parser, "Expected strings in", name);
         }
         items[list->n_items++] = text;
@@ -101,7 +101,7 @@ static bool check_members(struct parser *parser,
         return refuse(parser, "Expected an object with members", what);
     }
     json_object_foreach (json, name, value) {
-        if (names != NULL && !text_is_among(name, names)) {
+        if (names != nullptr && !text_is_among(name, names)) {
             return refuse(parser, "Unsupported element", name);
         }
     }
@@ -118,13 +118,13 @@ static json_t *get_either(struct parser *parser,
     json_t *plain = json_object_get(statement, name);
     json_t *negated = json_object_get(statement, negated_name);
 
-    if ((plain == NULL) == (negated == NULL)) {
+    if ((plain == nullptr) == (negated == nullptr)) {
         errmsg_set(parser->msg, "A statement needs either %s or %s", name,
                    negated_name);
-        return NULL;
+        return nullptr;
     }
-    list->is_negated = negated != NULL;
-    return negated != NULL ? negated : plain;
+    list->is_negated = negated != nullptr;
+    return negated != nullptr ? negated : plain;
 }
 
 /* Reduce "NAME", IAM_ARN "NAME:root" or IAM_ARN "ACCOUNT:user/NAME" to the
@@ -146,14 +146,14 @@ static const char *principal_name(struct arena *arena, const char *principal)
             name = account + size + strlen(":user/");
         }
     }
-    return role_is_name(name) ? name : NULL;
+    return role_is_name(name) ? name : nullptr;
 }
 
 static bool parse_principals(struct parser *parser,
                              json_t *statement,
                              struct policy_list *list)
 {
-    static const char *const kinds[] = { "AWS", "CanonicalUser", NULL };
+    static const char *const kinds[] = { "AWS", "CanonicalUser", nullptr };
     json_t *json = get_either(parser, statement, "NotPrincipal", list);
     const char *kind;
     json_t *value;
@@ -161,7 +161,7 @@ static bool parse_principals(struct parser *parser,
     if (json_is_string(json) && strcmp(json_string_value(json), "*") == 0) {
         return parse_values(parser, "Principal", json, list);
     }
-    if (json == NULL || !check_members(parser, "Principal", json, kinds)) {
+    if (json == nullptr || !check_members(parser, "Principal", json, kinds)) {
         return false;
     }
     json_object_foreach (json, kind, value) {
@@ -172,7 +172,7 @@ static bool parse_principals(struct parser *parser,
     for (size_t i = 0; i < list->n_items; i++) {
         const char *name = principal_name(parser->arena, list->items[i]);
 
-        if (name == NULL ||
+        if (name == nullptr ||
             (!parser->is_stored && strcmp(name, IAM_NO_ACCOUNT) == 0)) {
             return refuse(parser, "Invalid principal", list->items[i]);
         }
@@ -187,8 +187,8 @@ static bool parse_no_principals(struct parser *parser,
                                 struct policy_list *list)
 {
     list->is_negated = true;
-    return (json_object_get(statement, "Principal") == NULL &&
-            json_object_get(statement, "NotPrincipal") == NULL) ||
+    return (json_object_get(statement, "Principal") == nullptr &&
+            json_object_get(statement, "NotPrincipal") == nullptr) ||
            refuse(parser, "Only a bucket policy can have", "Principal");
 }
 
@@ -219,12 +219,12 @@ static bool parse_actions(struct parser *parser,
 {
     json_t *json = get_either(parser, statement, "NotAction", list);
 
-    if (json == NULL || !parse_values(parser, "Action", json, list)) {
+    if (json == nullptr || !parse_values(parser, "Action", json, list)) {
         return false;
     }
     for (size_t i = 0; i < list->n_items; i++) {
         if (!action_pattern_is_known(list->items[i]) &&
-            !(parser->bucket_name == NULL &&
+            !(parser->bucket_name == nullptr &&
               is_foreign_action(list->items[i]))) {
             return refuse(parser, "Invalid action", list->items[i]);
         }
@@ -242,7 +242,7 @@ static const char *follow_rename(const struct parser *parser,
     size_t length = strlen(bucket);
 
     /* A name from a mount must not act as a star or a variable. */
-    for (char *c = strpbrk(name, "*$"); c != NULL; c = strpbrk(c, "*$")) {
+    for (char *c = strpbrk(name, "*$"); c != nullptr; c = strpbrk(c, "*$")) {
         *c = '?';
     }
     if (length > 0 && bucket[length - 1] == '*') {
@@ -265,12 +265,12 @@ static bool is_foreign_arn(const char *arn)
 {
     const char *service = text_starts_with(arn, "arn:")
                               ? strchr(arn + strlen("arn:"), ':')
-                              : NULL;
+                              : nullptr;
 
-    return service != NULL &&
+    return service != nullptr &&
            (is_foreign_action(service + 1) ||
             (!text_starts_with(service, ":s3:::") && is_control_arn(arn))) &&
-           strstr(arn, "${") == NULL;
+           strstr(arn, "${") == nullptr;
 }
 
 /* Whether the bucket in a resource has the marks of a template's variable. A
@@ -279,12 +279,12 @@ static bool is_unfilled(const struct parser *parser, const char *bucket)
 {
     const char *c = strpbrk(bucket, TEMPLATE_MARKS);
 
-    while (c != NULL && parser->has_variables && text_starts_with(c, "${")) {
+    while (c != nullptr && parser->has_variables && text_starts_with(c, "${")) {
         c = strchr(c, '}');
-        assert(c != NULL); /* the variables are known */
+        assert(c != nullptr); /* the variables are known */
         c = strpbrk(c + 1, TEMPLATE_MARKS);
     }
-    return c != NULL;
+    return c != nullptr;
 }
 
 /* Reduce an ARN to its pattern. Returns NULL unless the pattern could match the
@@ -298,25 +298,25 @@ static const char *resource_pattern(const struct parser *parser,
     if (strcmp(arn, "*") == 0) {
         return arn;
     }
-    if (parser->bucket_name == NULL && is_foreign_arn(arn)) {
+    if (parser->bucket_name == nullptr && is_foreign_arn(arn)) {
         return arena_printf(parser->arena, POLICY_FOREIGN_RESOURCE "%s", arn);
     }
     if (!text_starts_with(arn, S3_ARN) ||
         (parser->has_variables && !wildcard_variables_are_known(arn))) {
-        return NULL;
+        return nullptr;
     }
     pattern = arn + strlen(S3_ARN);
     bucket = arena_copy(parser->arena, pattern, strcspn(pattern, "/"));
-    if (parser->bucket_name == NULL) {
+    if (parser->bucket_name == nullptr) {
         return bucket[0] != '\0' &&
                        (parser->is_stored || !is_unfilled(parser, bucket))
                    ? pattern
-                   : NULL;
+                   : nullptr;
     }
     if (wildcard_match(bucket, parser->bucket_name, &syntax)) {
         return pattern;
     }
-    return parser->is_stored ? follow_rename(parser, pattern, bucket) : NULL;
+    return parser->is_stored ? follow_rename(parser, pattern, bucket) : nullptr;
 }
 
 static bool parse_resources(struct parser *parser,
@@ -325,13 +325,13 @@ static bool parse_resources(struct parser *parser,
 {
     json_t *json = get_either(parser, statement, "NotResource", list);
 
-    if (json == NULL || !parse_values(parser, "Resource", json, list)) {
+    if (json == nullptr || !parse_values(parser, "Resource", json, list)) {
         return false;
     }
     for (size_t i = 0; i < list->n_items; i++) {
         const char *pattern = resource_pattern(parser, list->items[i]);
 
-        if (pattern == NULL) {
+        if (pattern == nullptr) {
             return refuse(parser, "Invalid resource", list->items[i]);
         }
         list->items[i] = pattern;
@@ -351,7 +351,7 @@ static bool can_have_key(const struct policy_list *actions, const char *key)
         const struct action *action = action_of(operation, has_version);
         bool is_listed = false;
 
-        if (action == NULL) {
+        if (action == nullptr) {
             continue;
         }
         for (size_t j = 0; j < actions->n_items && !is_listed; j++) {
@@ -394,7 +394,7 @@ static bool parse_operator(struct parser *parser,
     const char *key;
     json_t *values;
 
-    if (!check_members(parser, name, json, NULL)) {
+    if (!check_members(parser, name, json, nullptr)) {
         return false;
     }
     json_object_foreach (json, key, values) {
@@ -453,7 +453,7 @@ static bool parse_statement(struct parser *parser,
 {
     static const char *const elements[] = {
         "Sid",       "Effect",   "Principal",   "NotPrincipal", "Action",
-        "NotAction", "Resource", "NotResource", "Condition",    NULL,
+        "NotAction", "Resource", "NotResource", "Condition",    nullptr,
     };
     const json_t *effect = json_object_get(json, "Effect");
     json_t *conditions = json_object_get(json, "Condition");
@@ -465,17 +465,18 @@ static bool parse_statement(struct parser *parser,
     if (!statement->is_allow && !is_text(effect, "Deny")) {
         return refuse(parser, "Expected Allow or Deny in", "Effect");
     }
-    if (statement->is_allow && json_object_get(json, "NotPrincipal") != NULL) {
+    if (statement->is_allow &&
+        json_object_get(json, "NotPrincipal") != nullptr) {
         return refuse(parser, "Allow cannot be used with", "NotPrincipal");
     }
     statement->sid = scalar_text(parser->arena, json_object_get(json, "Sid"));
     /* Other services have condition keys of their own. */
-    return (parser->bucket_name != NULL
+    return (parser->bucket_name != nullptr
                 ? parse_principals(parser, json, &statement->principals)
                 : parse_no_principals(parser, json, &statement->principals)) &&
            parse_actions(parser, json, &statement->actions) &&
            parse_resources(parser, json, &statement->resources) &&
-           (conditions == NULL || are_foreign(&statement->actions) ||
+           (conditions == nullptr || are_foreign(&statement->actions) ||
             parse_conditions(parser, conditions, statement));
 }
 
@@ -484,7 +485,7 @@ static bool parse_policy(struct parser *parser,
                          struct bucket_policy *policy)
 {
     static const char *const elements[] = { "Version", "Id", "Statement",
-                                            NULL };
+                                            nullptr };
     const json_t *version = json_object_get(json, "Version");
     json_t *statements = json_object_get(json, "Statement");
 
@@ -492,7 +493,7 @@ static bool parse_policy(struct parser *parser,
         return false;
     }
     parser->has_variables = is_text(version, "2012-10-17");
-    if (version != NULL && !parser->has_variables &&
+    if (version != nullptr && !parser->has_variables &&
         !is_text(version, "2008-10-17")) {
         return refuse(parser, "Expected 2012-10-17 in", "Version");
     }
@@ -519,15 +520,15 @@ static const struct bucket_policy *parse(struct parser *parser,
     json_t *json = json_loads(text, JSON_REJECT_DUPLICATES, &error);
     bool is_valid;
 
-    if (json == NULL) {
+    if (json == nullptr) {
         errmsg_set(parser->msg, "Invalid JSON in line %d: %s", error.line,
                    error.text);
-        return NULL;
+        return nullptr;
     }
     policy->text = text;
     is_valid = parse_policy(parser, json, policy);
     json_decref(json);
-    return is_valid ? policy : NULL;
+    return is_valid ? policy : nullptr;
 }
 
 const struct bucket_policy *bucket_policy_parse(struct arena *arena,
@@ -572,17 +573,17 @@ char *bucket_policy_compact_identity(struct arena *arena,
     if (strlen(text) <= SPACED_SIZE_MAX) {
         json_t *json;
 
-        if (bucket_policy_parse_identity(arena, text, msg) == NULL) {
-            return NULL;
+        if (bucket_policy_parse_identity(arena, text, msg) == nullptr) {
+            return nullptr;
         }
-        json = json_loads(text, 0, NULL);
+        json = json_loads(text, 0, nullptr);
         size = json_dumpb(json, compact, BUCKET_POLICY_SIZE_MAX, JSON_COMPACT);
         json_decref(json);
     }
     if (size == 0 || size > BUCKET_POLICY_SIZE_MAX) {
         errmsg_set(msg, "A policy may have %u bytes without its white space",
                    BUCKET_POLICY_SIZE_MAX);
-        return NULL;
+        return nullptr;
     }
     return compact;
 }

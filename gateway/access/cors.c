@@ -33,7 +33,7 @@ static bool is_pattern(const char *text)
 
 static bool is_header_name(const char *text)
 {
-    return *text != '\0' && strpbrk(text, "*,: \t\r\n") == NULL;
+    return *text != '\0' && strpbrk(text, "*,: \t\r\n") == nullptr;
 }
 
 static bool is_seconds(const char *text)
@@ -56,7 +56,7 @@ static const struct rule_element rule_elements[] = {
     { "AllowedHeader", 0, SIZE_MAX, is_pattern },
     { "ExposeHeader", 0, SIZE_MAX, is_header_name },
     { "MaxAgeSeconds", 0, 1, is_seconds },
-    { NULL, 0, 0, NULL },
+    { nullptr, 0, 0, nullptr },
 };
 
 static enum s3_error check_element(const struct xml_node *node,
@@ -64,10 +64,10 @@ static enum s3_error check_element(const struct xml_node *node,
 {
     const struct rule_element *element = rule_elements;
 
-    while (element->name != NULL && strcmp(element->name, node->name) != 0) {
+    while (element->name != nullptr && strcmp(element->name, node->name) != 0) {
         element++;
     }
-    if (element->name == NULL) {
+    if (element->name == nullptr) {
         errmsg_set(msg, "Unsupported element in a CORSRule: %s", node->name);
         return S3_MALFORMED_XML;
     }
@@ -87,7 +87,7 @@ static enum s3_error check_rule(const struct xml_node *rule, struct errmsg *msg)
         return S3_MALFORMED_XML;
     }
     for (const struct rule_element *element = rule_elements;
-         element->name != NULL; element++) {
+         element->name != nullptr; element++) {
         size_t n = xml_count(rule, element->name);
 
         if (n < element->n_min || n > element->n_max) {
@@ -96,7 +96,7 @@ static enum s3_error check_rule(const struct xml_node *rule, struct errmsg *msg)
         }
     }
     for (const struct xml_node *node = rule->children;
-         node != NULL && error == S3_OK; node = node->next) {
+         node != nullptr && error == S3_OK; node = node->next) {
         error = check_element(node, msg);
     }
     return error;
@@ -107,12 +107,12 @@ enum s3_error cors_check(const struct xml_node *root, struct errmsg *msg)
     size_t n_rules = xml_count(root, "CORSRule");
     enum s3_error error = S3_OK;
 
-    if (root == NULL || n_rules == 0 || n_rules > CORS_RULES_MAX) {
+    if (root == nullptr || n_rules == 0 || n_rules > CORS_RULES_MAX) {
         errmsg_set(msg, "Expected XML with 1 to %u rules.", CORS_RULES_MAX);
         return S3_MALFORMED_XML;
     }
     for (const struct xml_node *rule = root->children;
-         rule != NULL && error == S3_OK; rule = rule->next) {
+         rule != nullptr && error == S3_OK; rule = rule->next) {
         error = check_rule(rule, msg);
     }
     return error;
@@ -123,10 +123,10 @@ void cors_write(const struct xml_node *root,
                 struct xml_writer *xml)
 {
     xml_begin(xml, arena, CORS_ROOT);
-    for (const struct xml_node *rule = root->children; rule != NULL;
+    for (const struct xml_node *rule = root->children; rule != nullptr;
          rule = rule->next) {
         xml_open(xml, rule->name);
-        for (const struct xml_node *node = rule->children; node != NULL;
+        for (const struct xml_node *node = rule->children; node != nullptr;
              node = node->next) {
             xml_add(xml, node->name, node->text);
         }
@@ -140,15 +140,15 @@ bool cors_is_origin(const char *text)
     const char *host = strstr(text, "://");
 
     return strcmp(text, "*") == 0 ||
-           (is_pattern(text) && xml_can_express(text) && host != NULL &&
-            host[3] != '\0' && strchr(host + 3, '/') == NULL);
+           (is_pattern(text) && xml_can_express(text) && host != nullptr &&
+            host[3] != '\0' && strchr(host + 3, '/') == nullptr);
 }
 
 static void add_each(struct xml_writer *xml,
                      const char *name,
                      const char *const *values)
 {
-    for (; *values != NULL; values++) {
+    for (; *values != nullptr; values++) {
         xml_add(xml, name, *values);
     }
 }
@@ -156,7 +156,7 @@ static void add_each(struct xml_writer *xml,
 const char *cors_allow_origins(struct arena *arena, const char *const *origins)
 {
     static const char *const methods[] = { "GET",    "PUT",  "POST",
-                                           "DELETE", "HEAD", NULL };
+                                           "DELETE", "HEAD", nullptr };
     static const char *const exposed[] = {
         "Accept-Ranges",
         "Content-Disposition",
@@ -168,7 +168,7 @@ const char *cors_allow_origins(struct arena *arena, const char *const *origins)
         "x-amz-delete-marker",
         "x-amz-request-id",
         "x-amz-version-id",
-        NULL,
+        nullptr,
     };
     struct xml_writer xml;
 
@@ -209,7 +209,7 @@ static const struct xml_node *find_match(const struct xml_node *rule,
 {
     const struct xml_node *node = xml_child(rule, name);
 
-    while (node != NULL && !matches(node->text, text, size)) {
+    while (node != nullptr && !matches(node->text, text, size)) {
         node = xml_next(node);
     }
     return node;
@@ -225,7 +225,7 @@ static bool allows_headers(const struct xml_node *rule, const char *names)
         size_t size = strcspn(names, separators);
 
         if (++n_names > HEADER_NAMES_MAX ||
-            find_match(rule, "AllowedHeader", names, size) == NULL) {
+            find_match(rule, "AllowedHeader", names, size) == nullptr) {
             return false;
         }
         names += size;
@@ -239,19 +239,20 @@ const struct xml_node *cors_find_rule(const struct xml_node *root,
 {
     const char *method = request->method;
 
-    for (const struct xml_node *rule = root->children; rule != NULL;
+    for (const struct xml_node *rule = root->children; rule != nullptr;
          rule = rule->next) {
         const struct xml_node *origin = find_match(
             rule, "AllowedOrigin", request->origin, strlen(request->origin));
 
-        if (origin != NULL &&
-            find_match(rule, "AllowedMethod", method, strlen(method)) != NULL &&
-            (request->headers == NULL ||
+        if (origin != nullptr &&
+            find_match(rule, "AllowedMethod", method, strlen(method)) !=
+                nullptr &&
+            (request->headers == nullptr ||
              allows_headers(rule, request->headers))) {
             *ret_origin =
                 strcmp(origin->text, "*") == 0 ? "*" : request->origin;
             return rule;
         }
     }
-    return NULL;
+    return nullptr;
 }

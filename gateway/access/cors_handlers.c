@@ -73,7 +73,7 @@ static void set_list(struct s3_request *request,
 {
     struct text list = { .arena = request->arena };
 
-    for (const struct xml_node *node = xml_child(rule, name); node != NULL;
+    for (const struct xml_node *node = xml_child(rule, name); node != nullptr;
          node = xml_next(node)) {
         text_printf(&list, "%s%s", list.size > 0 ? ", " : "", node->text);
     }
@@ -85,10 +85,11 @@ static void set_list(struct s3_request *request,
 /* The configuration that applies to the request, or "". */
 static const char *find_rules(const struct s3_request *request)
 {
-    if (request->bucket != NULL && *request->bucket->settings->cors != '\0') {
+    if (request->bucket != nullptr &&
+        *request->bucket->settings->cors != '\0') {
         return request->bucket->settings->cors;
     }
-    return request->default_cors != NULL ? request->default_cors : "";
+    return request->default_cors != nullptr ? request->default_cors : "";
 }
 
 /* Set the headers of the rule that allows `wanted`. Returns false if there is
@@ -99,20 +100,20 @@ static bool apply_rules(struct s3_request *request,
     const char *text = find_rules(request);
     const struct xml_node *root =
         xml_parse(request->arena, text, strlen(text), CORS_ROOT);
-    const char *origin = NULL;
-    const struct xml_node *rule = cors_check(root, NULL) == S3_OK
+    const char *origin = nullptr;
+    const struct xml_node *rule = cors_check(root, nullptr) == S3_OK
                                       ? cors_find_rule(root, wanted, &origin)
-                                      : NULL;
+                                      : nullptr;
     struct http_request *http = request->http;
 
-    if (rule == NULL) {
+    if (rule == nullptr) {
         return false;
     }
     http_set_header(http, "Access-Control-Allow-Origin", origin);
     if (strcmp(origin, "*") != 0) {
         http_set_header(http, "Access-Control-Allow-Credentials", "true");
     }
-    if (wanted->headers != NULL && *wanted->headers != '\0') {
+    if (wanted->headers != nullptr && *wanted->headers != '\0') {
         http_set_header(http, "Access-Control-Allow-Headers", wanted->headers);
     }
     set_list(request, "Access-Control-Allow-Methods", rule, "AllowedMethod");
@@ -137,7 +138,7 @@ enum s3_error handle_preflight(struct s3_request *request)
         .headers = http_header(request->http, "access-control-request-headers"),
     };
 
-    if (wanted.origin == NULL || wanted.method == NULL) {
+    if (wanted.origin == nullptr || wanted.method == nullptr) {
         return s3_fail(request, S3_BAD_REQUEST,
                        "A preflight request needs the headers Origin and "
                        "Access-Control-Request-Method.");
@@ -162,10 +163,10 @@ void add_cors_headers(struct s3_request *request)
     wanted.origin = http_header(request->http, "origin");
     /* Amazon S3 honours this header in any request. */
     wanted.method = http_header(request->http, "access-control-request-method");
-    if (wanted.method == NULL) {
+    if (wanted.method == nullptr) {
         wanted.method = request->http->method;
     }
-    if (wanted.origin != NULL) {
+    if (wanted.origin != nullptr) {
         apply_rules(request, &wanted);
     }
 }

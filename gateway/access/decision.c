@@ -15,14 +15,14 @@ const struct bucket_policy *decision_policy(struct s3_request *request,
     bool is_namesake;
 
     if (*text == '\0') {
-        return NULL;
+        return nullptr;
     }
-    if (request->policy == NULL || request->policy->text != text) {
+    if (request->policy == nullptr || request->policy->text != text) {
         request->policy =
             bucket_policy_parse_stored(request->arena, text, bucket->name);
     }
     is_namesake = policy_users_is_namesake(bucket->settings, request->user);
-    if (request->policy != NULL &&
+    if (request->policy != nullptr &&
         request->policy->is_for_namesake != is_namesake) {
         struct bucket_policy *copy =
             ARENA_NEW(request->arena, struct bucket_policy, 1);
@@ -37,7 +37,7 @@ const struct bucket_policy *decision_policy(struct s3_request *request,
 /* The start of all keys that the query concerns; NULL: the whole bucket. */
 static const char *key_prefix(const struct query *query)
 {
-    return query->key != NULL ? query->key : query->prefix;
+    return query->key != nullptr ? query->key : query->prefix;
 }
 
 /* Clients probe a bucket before they use any key in it. */
@@ -52,10 +52,10 @@ static enum decision conclude(const struct query *query,
                               const char *rule)
 {
     const struct action *action =
-        action_of(query->operation, query->version_id != NULL);
+        action_of(query->operation, query->version_id != nullptr);
 
     query->request->verdict =
-        (struct s3_verdict){ rule, action != NULL ? action->name : NULL };
+        (struct s3_verdict){ rule, action != nullptr ? action->name : nullptr };
     return decision;
 }
 
@@ -66,7 +66,7 @@ static const char *exceeded_limit(const struct query *query,
     const struct s3_request *request = query->request;
     const char *bucket_name = query->bucket->name;
 
-    if (request->user != NULL && request->user->is_read_only &&
+    if (request->user != nullptr && request->user->is_read_only &&
         !action->is_read) {
         return "read-only";
     }
@@ -75,7 +75,7 @@ static const char *exceeded_limit(const struct query *query,
                                        key_prefix(query)) ||
                    (is_probe(query->operation) &&
                     owner_path_is_in(request, bucket_name))
-               ? NULL
+               ? nullptr
                : "path";
 }
 
@@ -100,9 +100,9 @@ static struct outcome evaluate(const struct query *query,
                                const char *kind,
                                const struct bucket_policy *policy)
 {
-    struct outcome outcome = { POLICY_DENY, kind, policy, NULL };
+    struct outcome outcome = { POLICY_DENY, kind, policy, nullptr };
 
-    if (policy != NULL) {
+    if (policy != nullptr) {
         outcome.effect = bucket_policy_find(policy, query, &outcome.statement);
     }
     return outcome;
@@ -119,15 +119,15 @@ static enum decision conclude_by(const struct query *query,
     const struct policy_statement *statement = outcome.statement;
     struct arena *arena = query->request->arena;
     const char *part = outcome.effect == POLICY_NO_EFFECT ? "no-allow"
-                       : outcome.policy == NULL           ? "invalid"
+                       : outcome.policy == nullptr        ? "invalid"
                                                           : "too-complex";
 
-    if (statement != NULL) {
-        assert(outcome.policy != NULL);
+    if (statement != nullptr) {
+        assert(outcome.policy != nullptr);
         part = arena_printf(arena, "statement-%td%s%.64s",
                             statement - outcome.policy->statements + 1,
-                            statement->sid != NULL ? "/" : "",
-                            statement->sid != NULL ? statement->sid : "");
+                            statement->sid != nullptr ? "/" : "",
+                            statement->sid != nullptr ? statement->sid : "");
     }
     return conclude(query, decisions[outcome.effect],
                     arena_printf(arena, "%s/%s", outcome.kind, part));
@@ -166,8 +166,8 @@ static const struct bucket_policy *identity_policy(struct s3_request *request,
     const struct bucket_policy **policy = &request->identity_policies[index];
 
     static_assert(N_USER_POLICIES == 3, "the size of identity_policies");
-    if (*policy == NULL || (*policy)->text != text) {
-        *policy = bucket_policy_parse_stored(request->arena, text, NULL);
+    if (*policy == nullptr || (*policy)->text != text) {
+        *policy = bucket_policy_parse_stored(request->arena, text, nullptr);
     }
     return *policy;
 }
@@ -180,12 +180,13 @@ static struct identity_outcome apply_identity(const struct query *query)
     struct s3_request *request = query->request;
     struct identity_outcome result = { .limit = { POLICY_ALLOW } };
 
-    for (enum user_policy i = 0; request->user != NULL && i < N_USER_POLICIES &&
-                                 result.limit.effect != POLICY_DENY;
+    for (enum user_policy i = 0;
+         request->user != nullptr && i < N_USER_POLICIES &&
+         result.limit.effect != POLICY_DENY;
          i++) {
         struct outcome outcome;
 
-        if (request->user->policies[i] == NULL) {
+        if (request->user->policies[i] == nullptr) {
             continue;
         }
         outcome = evaluate(query, kinds[i], identity_policy(request, i));
@@ -217,13 +218,13 @@ static const char *object_right(const struct query *query,
     const Gabion__S3__Acl *acl;
     uint64_t owner;
 
-    if (query->object == NULL) {
+    if (query->object == nullptr) {
         assert(query->is_preliminary);
         return "pending";
     }
     acl = query->object->acl;
     owner = owner_of_object(request, query->bucket, acl->owner);
-    if (request->user != NULL && !user_has_policy(request->user) &&
+    if (request->user != nullptr && !user_has_policy(request->user) &&
         request->user->id == owner) {
         return "owner";
     }
@@ -235,7 +236,7 @@ static const char *object_right(const struct query *query,
     return s3_acl_grants(request, query->bucket, acl, is_bucket_owner,
                          action->permission)
                ? "acl"
-               : NULL;
+               : nullptr;
 }
 
 /* The rule, 7 or 8, that allows the query, or NULL. */
@@ -258,7 +259,7 @@ static const char *find_right(const struct query *query,
                          query->bucket->settings->acl, false,
                          action->permission)
                ? "acl"
-               : NULL;
+               : nullptr;
 }
 
 /* ---------------------------------------------------------------- decisions */
@@ -266,14 +267,14 @@ static const char *find_right(const struct query *query,
 enum decision decide(const struct query *query)
 {
     const struct action *action =
-        action_of(query->operation, query->version_id != NULL);
+        action_of(query->operation, query->version_id != nullptr);
     const char *rule =
-        action != NULL ? exceeded_limit(query, action) : "unsupported";
+        action != nullptr ? exceeded_limit(query, action) : "unsupported";
     struct outcome bucket = { POLICY_NO_EFFECT };
     struct identity_outcome identity;
     bool is_bucket_owner;
 
-    if (rule != NULL) {
+    if (rule != nullptr) {
         return conclude(query, DECISION_DENIED, rule);
     }
     identity = apply_identity(query);
@@ -298,7 +299,7 @@ enum decision decide(const struct query *query)
         return conclude_by(query, bucket);
     }
     rule = find_right(query, action, is_bucket_owner);
-    if (rule != NULL) {
+    if (rule != nullptr) {
         return conclude(query, DECISION_ALLOWED, rule);
     }
     return user_has_policy(query->request->user)
@@ -316,7 +317,7 @@ enum decision decide_for_user(struct s3_request *request,
                                  .bucket = &resource };
     struct identity_outcome identity;
 
-    if (request->user == NULL) {
+    if (request->user == nullptr) {
         return conclude(&query, DECISION_DENIED, "anonymous");
     }
     identity = apply_identity(&query);

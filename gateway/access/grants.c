@@ -21,7 +21,7 @@ static const struct permission_names permissions[] = {
     { PERMISSION_READ_ACP, "READ_ACP", "x-amz-grant-read-acp" },
     { PERMISSION_WRITE_ACP, "WRITE_ACP", "x-amz-grant-write-acp" },
     { PERMISSION_FULL_CONTROL, "FULL_CONTROL", "x-amz-grant-full-control" },
-    { PERMISSION_NONE, NULL, NULL },
+    { PERMISSION_NONE, nullptr, nullptr },
 };
 
 /* What a canned ACL grants besides FULL_CONTROL for the owner. */
@@ -42,7 +42,7 @@ static const struct canned_acl canned_acls[] = {
     { "bucket-owner-full-control",
       GRANTEE_BUCKET_OWNER,
       { PERMISSION_FULL_CONTROL } },
-    { NULL, GRANTEE_OWNER, { PERMISSION_NONE } },
+    { nullptr, GRANTEE_OWNER, { PERMISSION_NONE } },
 };
 
 const char *grants_group_uri(enum grantee grantee)
@@ -53,7 +53,7 @@ const char *grants_group_uri(enum grantee grantee)
     case GRANTEE_AUTHENTICATED_USERS:
         return GROUPS_URI "AuthenticatedUsers";
     default:
-        return NULL;
+        return nullptr;
     }
 }
 
@@ -61,7 +61,7 @@ const char *grants_permission_name(enum permission permission)
 {
     const struct permission_names *names = permissions;
 
-    while (names->name != NULL && names->permission != permission) {
+    while (names->name != nullptr && names->permission != permission) {
         names++;
     }
     return names->name;
@@ -112,20 +112,20 @@ static enum s3_error parse_canned(struct s3_request *request,
 {
     const struct canned_acl *canned = canned_acls;
 
-    while (canned->name != NULL && strcmp(canned->name, name) != 0) {
+    while (canned->name != nullptr && strcmp(canned->name, name) != 0) {
         canned++;
     }
-    if (canned->name == NULL) {
+    if (canned->name == nullptr) {
         return s3_fail(request, S3_INVALID_ARGUMENT,
                        "Unsupported canned ACL: %s", name);
     }
     begin(request, grants);
     grants->items[grants->n_items++] =
-        (struct grant){ GRANTEE_OWNER, NULL, PERMISSION_FULL_CONTROL };
+        (struct grant){ GRANTEE_OWNER, nullptr, PERMISSION_FULL_CONTROL };
     for (size_t i = 0; i < 2 && canned->permissions[i] != PERMISSION_NONE;
          i++) {
         grants->items[grants->n_items++] =
-            (struct grant){ canned->grantee, NULL, canned->permissions[i] };
+            (struct grant){ canned->grantee, nullptr, canned->permissions[i] };
     }
     return S3_OK;
 }
@@ -139,11 +139,11 @@ static enum s3_error parse_grantees(struct s3_request *request,
     char *rest = arena_strdup(request->arena, header);
     enum s3_error error = S3_OK;
 
-    while (rest != NULL && error == S3_OK) {
+    while (rest != nullptr && error == S3_OK) {
         char *value = strsep(&rest, ",");
         char *kind = strsep(&value, "=");
 
-        if (value == NULL) {
+        if (value == nullptr) {
             return s3_fail(request, S3_INVALID_ARGUMENT, "Invalid grant: %s",
                            header);
         }
@@ -162,10 +162,10 @@ enum s3_error grants_from_headers(struct s3_request *request,
 
     *ret_grants = (struct grants){ 0 };
     for (const struct permission_names *names = permissions;
-         names->name != NULL && error == S3_OK; names++) {
+         names->name != nullptr && error == S3_OK; names++) {
         const char *header = s3_header(request, names->header);
 
-        if (header == NULL) {
+        if (header == nullptr) {
             continue;
         }
         if (!ret_grants->is_given) {
@@ -174,7 +174,7 @@ enum s3_error grants_from_headers(struct s3_request *request,
         error = parse_grantees(request, header, names->permission, ret_grants);
     }
     /* Some clients send an empty header when no ACL is configured. */
-    if (error != S3_OK || canned == NULL || *canned == '\0') {
+    if (error != S3_OK || canned == nullptr || *canned == '\0') {
         return error;
     }
     if (ret_grants->is_given) {
@@ -195,7 +195,7 @@ static const struct grantee_type grantee_types[] = {
     { "CanonicalUser", "ID" },
     { "Group", "URI" },
     { "AmazonCustomerByEmail", "EmailAddress" },
-    { NULL, NULL },
+    { nullptr, nullptr },
 };
 
 static enum s3_error parse_grant(struct s3_request *request,
@@ -208,17 +208,19 @@ static enum s3_error parse_grant(struct s3_request *request,
     const struct grantee_type *type = grantee_types;
     const char *value;
 
-    if (grantee == NULL || grantee->type == NULL || permission == NULL) {
+    if (grantee == nullptr || grantee->type == nullptr ||
+        permission == nullptr) {
         return S3_MALFORMED_ACL;
     }
-    while (names->name != NULL && strcmp(names->name, permission) != 0) {
+    while (names->name != nullptr && strcmp(names->name, permission) != 0) {
         names++;
     }
-    while (type->type != NULL && strcmp(type->type, grantee->type) != 0) {
+    while (type->type != nullptr && strcmp(type->type, grantee->type) != 0) {
         type++;
     }
-    value = type->type != NULL ? xml_child_text(grantee, type->element) : NULL;
-    if (names->name == NULL || value == NULL) {
+    value = type->type != nullptr ? xml_child_text(grantee, type->element)
+                                  : nullptr;
+    if (names->name == nullptr || value == nullptr) {
         return S3_MALFORMED_ACL;
     }
     return add_grantee(request, grants, type->element, value,
@@ -233,13 +235,13 @@ enum s3_error grants_from_xml(struct s3_request *request,
     enum s3_error error = S3_OK;
 
     *ret_grants = (struct grants){ 0 };
-    if (list == NULL || xml_schema_check(request, root) != S3_OK) {
+    if (list == nullptr || xml_schema_check(request, root) != S3_OK) {
         return S3_MALFORMED_ACL;
     }
     begin(request, ret_grants);
     ret_grants->owner = xml_child_text(xml_child(root, "Owner"), "ID");
     for (const struct xml_node *grant = list->children;
-         grant != NULL && error == S3_OK; grant = grant->next) {
+         grant != nullptr && error == S3_OK; grant = grant->next) {
         error = parse_grant(request, grant, ret_grants);
     }
     return error;

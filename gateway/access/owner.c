@@ -29,7 +29,7 @@ const char *ownership_name(enum ownership ownership)
 {
     return ownership <= OWNERSHIP_BUCKET_OWNER_ENFORCED
                ? ownership_names[ownership]
-               : NULL;
+               : nullptr;
 }
 
 /* Join the names of `directory` and a rest to "/NAME/NAME/REST". Two results
@@ -70,8 +70,8 @@ bool owner_is_confined(const struct s3_request *request)
 {
     const struct user *user = request->user;
 
-    return user != NULL &&
-           (user->path[0] != '\0' || (request->admin != NULL &&
+    return user != nullptr &&
+           (user->path[0] != '\0' || (request->admin != nullptr &&
                                       strcmp(user->name, request->admin) == 0));
 }
 
@@ -82,7 +82,7 @@ bool owner_path_contains(const struct s3_request *request,
                          const char *prefix)
 {
     return text_starts_with(
-        key_path(request, bucket_name, prefix != NULL ? prefix : ""),
+        key_path(request, bucket_name, prefix != nullptr ? prefix : ""),
         user_path(request));
 }
 
@@ -98,7 +98,7 @@ enum s3_error owner_check_name(struct s3_request *request,
     const char *path = join(request->arena, request->store->path, bucket_name);
 
     if (strcmp(request->user->path, path) == 0 ||
-        users_find_within(request, path) == NULL) {
+        users_find_within(request, path) == nullptr) {
         return S3_OK;
     }
     return S3_BUCKET_ALREADY_EXISTS;
@@ -120,7 +120,7 @@ static bool is_own_directory(struct s3_request *request,
         return info->uid == user->uid;
     }
     other = users_find_id(request, creator);
-    return other != NULL && strcmp(other->path, user->path) == 0;
+    return other != nullptr && strcmp(other->path, user->path) == 0;
 }
 
 /* `folder` is the rest of the user's path in the bucket, with a final slash. */
@@ -174,7 +174,7 @@ bool owner_has_rights(const struct s3_request *request,
     if (owner_is_confined(request)) {
         return owner_path_contains(request, bucket->name, prefix);
     }
-    if (user == NULL) {
+    if (user == nullptr) {
         return false;
     }
     return creator != 0 ? user_has_id(user, creator)
@@ -193,7 +193,7 @@ uint64_t owner_of_object(struct s3_request *request,
         return OWNER_OF_BUCKET;
     }
     user = users_find_id(request, owner); /* which may be an alias */
-    return user != NULL ? user->id : OWNER_OF_BUCKET;
+    return user != nullptr ? user->id : OWNER_OF_BUCKET;
 }
 
 /* Of several users that own a mount's directory, each sees its own name. */
@@ -203,12 +203,12 @@ static const struct user *find_bucket_owner(struct s3_request *request,
     if (bucket->settings->acl->owner != 0) {
         return users_find_id(request, bucket->settings->acl->owner);
     }
-    if (owner_has_rights(request, bucket, NULL)) {
+    if (owner_has_rights(request, bucket, nullptr)) {
         return request->user;
     }
     return !s3_owner_is_shared(bucket->info.uid)
                ? users_find_uid(request, bucket->info.uid)
-               : NULL;
+               : nullptr;
 }
 
 const char *owner_name(struct s3_request *request,
@@ -219,8 +219,8 @@ const char *owner_name(struct s3_request *request,
                                   ? find_bucket_owner(request, bucket)
                                   : users_find_id(request, owner);
 
-    if (user == NULL && owner == OWNER_OF_BUCKET) {
+    if (user == nullptr && owner == OWNER_OF_BUCKET) {
         return arena_printf(request->arena, "uid:%u", bucket->info.uid);
     }
-    return user != NULL ? user->name : NULL;
+    return user != nullptr ? user->name : nullptr;
 }

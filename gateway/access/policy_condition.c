@@ -73,7 +73,7 @@ static const struct policy_operator operators[] = {
     { "IpAddress", OPERAND_NETWORK, EQUAL, false },
     { "NotIpAddress", OPERAND_NETWORK, EQUAL, true },
     { "Null", OPERAND_ABSENCE, EQUAL, false },
-    { NULL, OPERAND_STRING, 0, false },
+    { nullptr, OPERAND_STRING, 0, false },
 };
 
 /* ---------------------------------------------------------------- operands */
@@ -89,7 +89,7 @@ static bool parse_number(const char *text, long double *ret_number)
     if (end == text || *end != '\0') {
         return false;
     }
-    *ret_number = strtold(text, NULL);
+    *ret_number = strtold(text, nullptr);
     return true;
 }
 
@@ -168,7 +168,8 @@ static bool parse_operator(struct policy_condition *condition, const char *name)
     condition->is_for_all = skip(&name, "ForAllValues:");
     condition->is_for_any =
         !condition->is_for_all && skip(&name, "ForAnyValue:");
-    for (const struct policy_operator *op = operators; op->name != NULL; op++) {
+    for (const struct policy_operator *op = operators; op->name != nullptr;
+         op++) {
         const char *rest = name;
 
         if (!skip(&rest, op->name)) {
@@ -218,7 +219,7 @@ static const char *user_arn(const char *name,
                             const char *wanted,
                             char ret_arn[ARN_SIZE])
 {
-    bool is_exact = strpbrk(wanted, "*?$") == NULL;
+    bool is_exact = strpbrk(wanted, "*?$") == nullptr;
     const char *account = name;
 
     if (skip(&wanted, IAM_ARN)) {
@@ -338,9 +339,9 @@ bool policy_condition_holds(const struct policy_condition *condition,
     bool holds;
 
     comparison.syntax.n_steps_left = n_steps_left;
-    if (request->user != NULL) {
+    if (request->user != nullptr) {
         comparison.syntax.user = request->user->name;
-        comparison.is_role = request->user->session_name != NULL;
+        comparison.is_role = request->user->session_name != nullptr;
     }
     if (actual.is_unknown) {
         holds = !is_allow;
@@ -350,7 +351,7 @@ bool policy_condition_holds(const struct policy_condition *condition,
         holds = holds_for(condition, &comparison, actual) ||
                 (!is_allow && !condition->op->is_negated &&
                  condition->op->operand != OPERAND_ABSENCE &&
-                 actual.parent_item != NULL &&
+                 actual.parent_item != nullptr &&
                  matches(condition, &comparison, actual.parent_item));
     }
     *n_steps_left -=
@@ -373,12 +374,12 @@ static bool may_start_with(const char *pattern, const char *start)
 static bool may_be_user_arn(const char *value, bool has_wildcards)
 {
     const char *tail = strrchr(value, ':');
-    bool is_exact = strpbrk(value, "*?") == NULL;
+    bool is_exact = strpbrk(value, "*?") == nullptr;
 
     if (!may_start_with(value, IAM_ARN) || (!is_exact && !has_wildcards)) {
         return false;
     }
-    if (tail == NULL || strcspn(tail, "*?") < strcspn(tail, "/")) {
+    if (tail == nullptr || strcspn(tail, "*?") < strcspn(tail, "/")) {
         return true;
     }
     if (strcasecmp(tail, ":root") == 0) {
@@ -394,18 +395,19 @@ static bool may_equal(const char *value,
 {
     bool has_wildcards = syntax->has_wildcards;
 
-    if (syntax->has_variables && strstr(value, "${") != NULL) {
+    if (syntax->has_variables && strstr(value, "${") != nullptr) {
         return true;
     }
-    if (domain->is_user_name && strpbrk(value, "*?") == NULL) {
+    if (domain->is_user_name && strpbrk(value, "*?") == nullptr) {
         return role_is_name(value) && strcmp(value, IAM_NO_ACCOUNT) != 0;
     }
     if (domain->is_user_arn) {
         return may_be_user_arn(value, has_wildcards);
     }
-    for (const char *c = value; domain->alphabet != NULL && *c != '\0'; c++) {
-        if (strchr(domain->alphabet, tolower((unsigned char)*c)) == NULL &&
-            !(has_wildcards && strchr("*?", *c) != NULL)) {
+    for (const char *c = value; domain->alphabet != nullptr && *c != '\0';
+         c++) {
+        if (strchr(domain->alphabet, tolower((unsigned char)*c)) == nullptr &&
+            !(has_wildcards && strchr("*?", *c) != nullptr)) {
             return false;
         }
     }
@@ -423,9 +425,9 @@ bool policy_condition_can_match(const struct policy_condition *condition)
     if (operand == OPERAND_ABSENCE || operand == OPERAND_NETWORK) {
         return operand == OPERAND_ABSENCE || domain.is_address;
     }
-    if (domain.words != NULL) {
+    if (domain.words != nullptr) {
         comparison.syntax.n_steps_left = &n_steps_left;
-        for (size_t i = 0; domain.words[i] != NULL && !can_match; i++) {
+        for (size_t i = 0; domain.words[i] != nullptr && !can_match; i++) {
             can_match = matches(condition, &comparison, domain.words[i]);
         }
         return can_match;
@@ -468,7 +470,7 @@ static bool is_narrow(const struct policy_condition *condition,
     case OPERAND_STRING_ANY_CASE:
     case OPERAND_PATTERN:
         return query_key_names_user(condition->key) &&
-               strpbrk(value, "*?$") == NULL;
+               strpbrk(value, "*?$") == nullptr;
     default:
         return false;
     }

@@ -31,9 +31,9 @@ static enum s3_error set_policy(struct s3_request *request,
     const struct bucket_policy *policy;
 
     bucket->settings->policy = text;
-    (void)policy_users_bind(request, bucket, "", NULL, NULL);
+    (void)policy_users_bind(request, bucket, "", nullptr, nullptr);
     policy = decision_policy(request, bucket);
-    if (policy != NULL && bucket_policy_is_public(policy) &&
+    if (policy != nullptr && bucket_policy_is_public(policy) &&
         (bucket->settings->public_access_block & BLOCK_PUBLIC_POLICY) != 0) {
         return s3_fail(request, S3_ACCESS_DENIED,
                        "The bucket blocks public policies.");
@@ -62,7 +62,7 @@ static enum s3_error read_policy(struct s3_request *request,
         return s3_fail(request, S3_MALFORMED_POLICY, "The policy has a NUL.");
     }
     if (bucket_policy_parse(request->arena, *ret_text, request->bucket->name,
-                            &msg) == NULL) {
+                            &msg) == nullptr) {
         return s3_fail(request, S3_MALFORMED_POLICY, "%s", msg.text);
     }
     return S3_OK;
@@ -75,7 +75,7 @@ enum s3_error handle_put_bucket_policy(struct s3_request *request)
     const char *text;
     enum s3_error error;
 
-    if (locks_out != NULL && strcasecmp(locks_out, "false") != 0) {
+    if (locks_out != nullptr && strcasecmp(locks_out, "false") != 0) {
         return s3_fail(request, S3_NOT_IMPLEMENTED,
                        "A bucket's owner can always change its policy.");
     }
@@ -104,7 +104,7 @@ enum s3_error handle_get_bucket_policy_status(struct s3_request *request)
     xml_begin(&xml, request->arena, "PolicyStatus");
     xml_add_bool(&xml, "IsPublic",
                  s3_acl_is_public(bucket->settings->acl) ||
-                     (policy != NULL && bucket_policy_is_public(policy)));
+                     (policy != nullptr && bucket_policy_is_public(policy)));
     return s3_reply_xml(request, &xml);
 }
 
@@ -119,7 +119,7 @@ enum s3_error handle_get_public_access_block(struct s3_request *request)
         return S3_NO_SUCH_PUBLIC_ACCESS_BLOCK_CONFIGURATION;
     }
     xml_begin(&xml, request->arena, "PublicAccessBlockConfiguration");
-    for (unsigned i = 0; s3_acl_block_names[i] != NULL; i++) {
+    for (unsigned i = 0; s3_acl_block_names[i] != nullptr; i++) {
         xml_add_bool(&xml, s3_acl_block_names[i],
                      (settings->public_access_block & 1u << i) != 0);
     }
@@ -134,8 +134,8 @@ static enum s3_error set_block(struct s3_request *request,
     const uint32_t *bits = context;
 
     (void)request;
-    bucket->settings->has_public_access_block = bits != NULL;
-    bucket->settings->public_access_block = bits != NULL ? *bits : 0;
+    bucket->settings->has_public_access_block = bits != nullptr;
+    bucket->settings->public_access_block = bits != nullptr ? *bits : 0;
     return S3_OK;
 }
 
@@ -143,16 +143,16 @@ static enum s3_error set_block(struct s3_request *request,
 static bool parse_block(const struct xml_node *root, uint32_t *ret_bits)
 {
     *ret_bits = 0;
-    for (const struct xml_node *node = root->children; node != NULL;
+    for (const struct xml_node *node = root->children; node != nullptr;
          node = node->next) {
         bool is_on = strcasecmp(node->text, "true") == 0;
         unsigned i = 0;
 
-        while (s3_acl_block_names[i] != NULL &&
+        while (s3_acl_block_names[i] != nullptr &&
                strcmp(s3_acl_block_names[i], node->name) != 0) {
             i++;
         }
-        if (s3_acl_block_names[i] == NULL ||
+        if (s3_acl_block_names[i] == nullptr ||
             (!is_on && strcasecmp(node->text, "false") != 0)) {
             return false;
         }
@@ -180,7 +180,7 @@ enum s3_error handle_put_public_access_block(struct s3_request *request)
 
 enum s3_error handle_delete_public_access_block(struct s3_request *request)
 {
-    enum s3_error error = access_update_bucket(request, set_block, NULL);
+    enum s3_error error = access_update_bucket(request, set_block, nullptr);
 
     return error != S3_OK ? error : s3_reply_empty(request, 204);
 }

@@ -11,12 +11,12 @@
 bool policy_users_is_namesake(const Gabion__S3__Bucket *settings,
                               const struct user *user)
 {
-    for (size_t i = 0; user != NULL && i < settings->n_policy_user; i++) {
+    for (size_t i = 0; user != nullptr && i < settings->n_policy_user; i++) {
         if (strcmp(settings->policy_user[i]->name, user->name) == 0) {
             return !user_has_id(user, settings->policy_user[i]->id);
         }
     }
-    return user != NULL && user->has_predecessor;
+    return user != nullptr && user->has_predecessor;
 }
 
 /* Whether the meaning of a policy, which may be NULL, depends on a binding for
@@ -24,7 +24,7 @@ bool policy_users_is_namesake(const Gabion__S3__Bucket *settings,
 static bool concerns(const struct bucket_policy *policy,
                      const struct user *user)
 {
-    return policy != NULL &&
+    return policy != nullptr &&
            bucket_policy_names(policy, user->name, user->has_predecessor);
 }
 
@@ -33,7 +33,7 @@ static const struct bucket_policy *parse(struct arena *arena,
                                          const char *text)
 {
     return *text != '\0' ? bucket_policy_parse_stored(arena, text, bucket->name)
-                         : NULL;
+                         : nullptr;
 }
 
 static void add(struct arena *arena,
@@ -65,7 +65,7 @@ bool policy_users_bind(struct s3_request *request,
     struct cluster_map *map;
 
     settings->n_policy_user = 0;
-    if (policy == NULL) {
+    if (policy == nullptr) {
         return false;
     }
     fs_whole_refresh_map(request->store->client);
@@ -76,15 +76,16 @@ bool policy_users_bind(struct s3_request *request,
         const struct user *user =
             cluster_s3_is_user(&map->clients[i])
                 ? users_find_id(request, map->clients[i].id)
-                : NULL;
+                : nullptr;
         bool was_out, stays_out;
 
-        if (user == NULL || !concerns(policy, user)) {
+        if (user == nullptr || !concerns(policy, user)) {
             continue;
         }
         was_out =
             concerns(old, user) && policy_users_is_namesake(&before, user);
-        stays_out = was_out && admits != NULL && !admits(context, user->name);
+        stays_out =
+            was_out && admits != nullptr && !admits(context, user->name);
         has_let_in |= was_out && !stays_out;
         add(arena, settings, user->name, stays_out ? 0 : user->id);
     }

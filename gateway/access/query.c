@@ -50,52 +50,52 @@ struct condition_key {
 };
 
 static const struct condition_key condition_keys[] = {
-    { "aws:username", FROM_USER, NULL },
-    { "aws:userid", FROM_USER, NULL },
-    { "aws:PrincipalAccount", FROM_USER, NULL },
-    { "aws:PrincipalArn", FROM_USER_ARN, NULL },
-    { "aws:PrincipalType", FROM_USER_TYPE, NULL },
-    { "aws:SourceIp", FROM_ADDRESS, NULL },
-    { "aws:SecureTransport", FROM_TRANSPORT, NULL },
-    { "aws:CurrentTime", FROM_TIME, NULL },
-    { "aws:EpochTime", FROM_TIME, NULL },
+    { "aws:username", FROM_USER, nullptr },
+    { "aws:userid", FROM_USER, nullptr },
+    { "aws:PrincipalAccount", FROM_USER, nullptr },
+    { "aws:PrincipalArn", FROM_USER_ARN, nullptr },
+    { "aws:PrincipalType", FROM_USER_TYPE, nullptr },
+    { "aws:SourceIp", FROM_ADDRESS, nullptr },
+    { "aws:SecureTransport", FROM_TRANSPORT, nullptr },
+    { "aws:CurrentTime", FROM_TIME, nullptr },
+    { "aws:EpochTime", FROM_TIME, nullptr },
     { "aws:Referer", FROM_HTTP_HEADER, "referer" },
     { "aws:UserAgent", FROM_HTTP_HEADER, "user-agent" },
-    { "s3:authType", FROM_AUTH_TYPE, NULL },
-    { "s3:TlsVersion", FROM_TLS_VERSION, NULL },
-    { "s3:signatureversion", FROM_SIGNATURE_VERSION, NULL },
-    { "s3:signatureAge", FROM_SIGNATURE_AGE, NULL },
-    { "s3:ObjectCreationOperation", FROM_CREATION, NULL },
-    { "s3:prefix", FROM_PREFIX, NULL },
-    { "s3:delimiter", FROM_PARAMETER, NULL },
-    { "s3:max-keys", FROM_PARAMETER, NULL },
-    { "s3:VersionId", FROM_VERSION, NULL },
-    { "s3:if-match", FROM_IF_MATCH, NULL },
-    { "s3:if-none-match", FROM_IF_NONE_MATCH, NULL },
-    { "s3:x-amz-content-sha256", FROM_HEADER, NULL },
-    { "s3:x-amz-copy-source", FROM_COPY_SOURCE, NULL },
-    { "s3:x-amz-metadata-directive", FROM_HEADER, NULL },
-    { "s3:x-amz-acl", FROM_OBJECT_HEADER, NULL },
-    { "s3:x-amz-grant-read", FROM_OBJECT_HEADER, NULL },
-    { "s3:x-amz-grant-write", FROM_OBJECT_HEADER, NULL },
-    { "s3:x-amz-grant-read-acp", FROM_OBJECT_HEADER, NULL },
-    { "s3:x-amz-grant-write-acp", FROM_OBJECT_HEADER, NULL },
-    { "s3:x-amz-grant-full-control", FROM_OBJECT_HEADER, NULL },
-    { "s3:x-amz-server-side-encryption", FROM_OBJECT_HEADER, NULL },
-    { "s3:x-amz-storage-class", FROM_OBJECT_HEADER, NULL },
+    { "s3:authType", FROM_AUTH_TYPE, nullptr },
+    { "s3:TlsVersion", FROM_TLS_VERSION, nullptr },
+    { "s3:signatureversion", FROM_SIGNATURE_VERSION, nullptr },
+    { "s3:signatureAge", FROM_SIGNATURE_AGE, nullptr },
+    { "s3:ObjectCreationOperation", FROM_CREATION, nullptr },
+    { "s3:prefix", FROM_PREFIX, nullptr },
+    { "s3:delimiter", FROM_PARAMETER, nullptr },
+    { "s3:max-keys", FROM_PARAMETER, nullptr },
+    { "s3:VersionId", FROM_VERSION, nullptr },
+    { "s3:if-match", FROM_IF_MATCH, nullptr },
+    { "s3:if-none-match", FROM_IF_NONE_MATCH, nullptr },
+    { "s3:x-amz-content-sha256", FROM_HEADER, nullptr },
+    { "s3:x-amz-copy-source", FROM_COPY_SOURCE, nullptr },
+    { "s3:x-amz-metadata-directive", FROM_HEADER, nullptr },
+    { "s3:x-amz-acl", FROM_OBJECT_HEADER, nullptr },
+    { "s3:x-amz-grant-read", FROM_OBJECT_HEADER, nullptr },
+    { "s3:x-amz-grant-write", FROM_OBJECT_HEADER, nullptr },
+    { "s3:x-amz-grant-read-acp", FROM_OBJECT_HEADER, nullptr },
+    { "s3:x-amz-grant-write-acp", FROM_OBJECT_HEADER, nullptr },
+    { "s3:x-amz-grant-full-control", FROM_OBJECT_HEADER, nullptr },
+    { "s3:x-amz-server-side-encryption", FROM_OBJECT_HEADER, nullptr },
+    { "s3:x-amz-storage-class", FROM_OBJECT_HEADER, nullptr },
     { "s3:object-lock-mode", FROM_LOCK, "mode" },
     { "s3:object-lock-legal-hold", FROM_LOCK, "hold" },
     { "s3:object-lock-retain-until-date", FROM_LOCK, "date" },
     { "s3:object-lock-remaining-retention-days", FROM_LOCK, "days" },
-    { "s3:ExistingObjectTag/", FROM_TAG, NULL },
-    { "s3:RequestObjectTag/", FROM_NEW_TAG, NULL },
-    { "s3:RequestObjectTagKeys", FROM_NEW_TAG_KEYS, NULL },
-    { NULL, FROM_USER, NULL },
+    { "s3:ExistingObjectTag/", FROM_TAG, nullptr },
+    { "s3:RequestObjectTag/", FROM_NEW_TAG, nullptr },
+    { "s3:RequestObjectTagKeys", FROM_NEW_TAG_KEYS, nullptr },
+    { nullptr, FROM_USER, nullptr },
 };
 
 static const struct condition_key *find_key(const char *name)
 {
-    for (const struct condition_key *key = condition_keys; key->name != NULL;
+    for (const struct condition_key *key = condition_keys; key->name != nullptr;
          key++) {
         size_t size = strlen(key->name);
         bool has_tag = key->name[size - 1] == '/';
@@ -105,36 +105,37 @@ static const struct condition_key *find_key(const char *name)
             return key;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 bool query_key_is_known(const char *name)
 {
-    return find_key(name) != NULL;
+    return find_key(name) != nullptr;
 }
 
 bool query_key_names_user(const char *name)
 {
     const struct condition_key *key = find_key(name);
 
-    return key != NULL &&
+    return key != nullptr &&
            (key->source == FROM_USER || key->source == FROM_USER_ARN);
 }
 
 struct query_domain query_key_domain(const char *name)
 {
-    static const char *const booleans[] = { "true", "false", NULL };
+    static const char *const booleans[] = { "true", "false", nullptr };
     static const char *const user_types[] = { "User", "AssumedRole",
-                                              "Anonymous", NULL };
+                                              "Anonymous", nullptr };
     static const char *const auth_types[] = { "REST-HEADER",
                                               "REST-QUERY-STRING", "POST",
-                                              NULL };
-    static const char *const signatures[] = { "AWS", "AWS4-HMAC-SHA256", NULL };
-    static const char *const modes[] = { "GOVERNANCE", "COMPLIANCE", NULL };
-    static const char *const holds[] = { "ON", "OFF", NULL };
+                                              nullptr };
+    static const char *const signatures[] = { "AWS", "AWS4-HMAC-SHA256",
+                                              nullptr };
+    static const char *const modes[] = { "GOVERNANCE", "COMPLIANCE", nullptr };
+    static const char *const holds[] = { "ON", "OFF", nullptr };
     const struct condition_key *key = find_key(name);
 
-    assert(key != NULL);
+    assert(key != nullptr);
     switch (key->source) {
     case FROM_USER:
         return (struct query_domain){
@@ -173,18 +174,18 @@ struct query_domain query_key_domain(const char *name)
 
 static bool is_temporary(const struct s3_request *request)
 {
-    return request->user != NULL && request->user->session_name != NULL;
+    return request->user != nullptr && request->user->session_name != nullptr;
 }
 
 static const char *auth_type(const struct s3_request *request)
 {
-    if (request->user == NULL) {
-        return NULL;
+    if (request->user == nullptr) {
+        return nullptr;
     }
     if (request->operation == S3_OP_POST_OBJECT) {
         return "POST";
     }
-    return http_header(request->http, "authorization") != NULL
+    return http_header(request->http, "authorization") != nullptr
                ? "REST-HEADER"
                : "REST-QUERY-STRING";
 }
@@ -195,9 +196,9 @@ static const char *signature_age(struct arena *arena,
 {
     int64_t age_ms = request->time_ns / 1000000 - request->signed_at_s * 1000;
 
-    return request->user != NULL
+    return request->user != nullptr
                ? arena_printf(arena, "%" PRId64, MAX(age_ms, 0))
-               : NULL;
+               : nullptr;
 }
 
 static bool creates_object(enum s3_operation operation)
@@ -228,7 +229,7 @@ bool query_key_applies(const char *name,
     bool is_bypass = operation == S3_OP_BYPASS_GOVERNANCE_RETENTION;
     bool is_put, is_get;
 
-    assert(key != NULL && action != NULL);
+    assert(key != nullptr && action != nullptr);
     /* An upload is also checked with the actions for its ACL, tags and lock. */
     is_put = text_starts_with(action->name, "s3:PutObject");
     is_get = text_starts_with(action->name, "s3:GetObject");
@@ -268,7 +269,7 @@ static const char *object_creation(enum s3_operation operation)
     if (creates_object(operation)) {
         return "true";
     }
-    return prepares_object(operation) ? "false" : NULL;
+    return prepares_object(operation) ? "false" : nullptr;
 }
 
 /* Policies demand If-None-Match so that no object is replaced. Only "*" ensures
@@ -277,10 +278,10 @@ static const char *if_none_match(const struct s3_request *request)
 {
     const char *value = s3_header(request, "if-none-match");
 
-    if (value != NULL && creates_object(request->operation)) {
-        return strcmp(value, "*") == 0 ? value : NULL;
+    if (value != nullptr && creates_object(request->operation)) {
+        return strcmp(value, "*") == 0 ? value : nullptr;
     }
-    return reads_object(request->operation) ? value : NULL;
+    return reads_object(request->operation) ? value : nullptr;
 }
 
 /* Policies demand If-Match so that a writer names the object that it replaces,
@@ -289,13 +290,13 @@ static const char *if_match(const struct s3_request *request)
 {
     const char *value = s3_header(request, "if-match");
 
-    if (value != NULL && creates_object(request->operation)) {
-        return strchr(value, '*') == NULL ? value : NULL;
+    if (value != nullptr && creates_object(request->operation)) {
+        return strchr(value, '*') == nullptr ? value : nullptr;
     }
     return reads_object(request->operation) ||
                    request->operation == S3_OP_DELETE_OBJECT
                ? value
-               : NULL;
+               : nullptr;
 }
 
 /* As "BUCKET/KEY", so that no other spelling evades a condition. */
@@ -307,9 +308,9 @@ static const char *copy_source(struct arena *arena,
 
     if (request->operation != S3_OP_COPY_OBJECT &&
         request->operation != S3_OP_UPLOAD_PART_COPY) {
-        return NULL; /* the header is ignored */
+        return nullptr; /* the header is ignored */
     }
-    if (header == NULL || !address_parse_source(arena, header, &source)) {
+    if (header == nullptr || !address_parse_source(arena, header, &source)) {
         return header;
     }
     return arena_printf(arena, "%s/%s", source.bucket_name, source.key);
@@ -317,12 +318,12 @@ static const char *copy_source(struct arena *arena,
 
 static const char *tag_value(const Gabion__S3__Object *object, const char *key)
 {
-    for (size_t i = 0; object != NULL && i < object->n_tags; i++) {
+    for (size_t i = 0; object != nullptr && i < object->n_tags; i++) {
         if (strcmp(object->tags[i]->name, key) == 0) {
             return object->tags[i]->value;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* A property of the lock that the request sets, or NULL. */
@@ -332,8 +333,8 @@ static const char *lock_value(const struct s3_request *request,
     const struct fs_retention *lock = request->lock;
     int64_t number;
 
-    if (lock == NULL) {
-        return NULL;
+    if (lock == nullptr) {
+        return nullptr;
     }
     if (strcmp(field, "hold") == 0) {
         return retention_hold_name(lock->hold);
@@ -356,19 +357,19 @@ static const char *single_value(struct arena *arena,
                                 const char *name)
 {
     const struct s3_request *request = query->request;
-    const char *field = key->field != NULL
+    const char *field = key->field != nullptr
                             ? key->field
                             : key->name + strcspn(key->name, ":") + 1;
 
     switch (key->source) {
     case FROM_USER:
     case FROM_USER_ARN:
-        return request->user != NULL ? request->user->name : NULL;
+        return request->user != nullptr ? request->user->name : nullptr;
     case FROM_USER_TYPE:
         if (is_temporary(request)) {
             return "AssumedRole";
         }
-        return request->user != NULL ? "User" : "Anonymous";
+        return request->user != nullptr ? "User" : "Anonymous";
     case FROM_ADDRESS:
         return request->client_address;
     case FROM_TRANSPORT:
@@ -411,7 +412,7 @@ static const char *single_value(struct arena *arena,
     case FROM_NEW_TAG_KEYS:
         break;
     }
-    return NULL;
+    return nullptr;
 }
 
 static bool is_deferred(const struct query *query, enum source source)
@@ -444,7 +445,7 @@ struct query_values query_get(struct arena *arena,
     const struct condition_key *key = find_key(name);
     struct query_values values = { 0 };
 
-    assert(key != NULL);
+    assert(key != nullptr);
     values.is_deferred = is_deferred(query, key->source);
     values.is_unknown =
         key->source == FROM_ADDRESS && query->request->is_address_unknown;
@@ -453,7 +454,7 @@ struct query_values query_get(struct arena *arena,
     if (key->source == FROM_USER_TYPE && is_temporary(query->request)) {
         values.parent_item = "User";
     }
-    if (key->source == FROM_NEW_TAG_KEYS && query->new_object != NULL) {
+    if (key->source == FROM_NEW_TAG_KEYS && query->new_object != nullptr) {
         values.n_items = query->new_object->n_tags;
         values.items = ARENA_NEW(arena, const char *, values.n_items);
         for (size_t i = 0; i < values.n_items; i++) {
@@ -463,6 +464,6 @@ struct query_values query_get(struct arena *arena,
     }
     values.items = ARENA_NEW(arena, const char *, 1);
     values.items[0] = single_value(arena, query, key, name);
-    values.n_items = values.items[0] != NULL ? 1 : 0;
+    values.n_items = values.items[0] != nullptr ? 1 : 0;
     return values;
 }

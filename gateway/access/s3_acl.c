@@ -8,7 +8,7 @@
 const char *const s3_acl_block_names[] = { "BlockPublicAcls",
                                            "IgnorePublicAcls",
                                            "BlockPublicPolicy",
-                                           "RestrictPublicBuckets", NULL };
+                                           "RestrictPublicBuckets", nullptr };
 
 /* Find the id under which a grantee is stored. */
 static enum s3_error resolve(struct s3_request *request,
@@ -26,7 +26,7 @@ static enum s3_error resolve(struct s3_request *request,
         return S3_OK;
     }
     user = users_find_name(request, grant->name);
-    if (user == NULL) {
+    if (user == nullptr) {
         return s3_fail(request, S3_INVALID_ARGUMENT, "No such user: %s",
                        grant->name);
     }
@@ -67,7 +67,7 @@ static enum s3_error set_grants(struct s3_request *request,
         if (error != S3_OK) {
             return error;
         }
-        if (grants_group_uri(grant->grantee) != NULL) {
+        if (grants_group_uri(grant->grantee) != nullptr) {
             stored->group = grant->grantee;
         }
         stored->permission = grant->permission;
@@ -89,10 +89,10 @@ enum s3_error s3_acl_set(struct s3_request *request,
         acl == bucket->settings->acl ? OWNER_OF_BUCKET : acl->owner;
     enum s3_error error;
 
-    if (grants->owner != NULL) {
+    if (grants->owner != nullptr) {
         const char *name = owner_name(request, bucket, owner);
 
-        if (name == NULL || strcmp(name, grants->owner) != 0) {
+        if (name == nullptr || strcmp(name, grants->owner) != 0) {
             return s3_fail(request, S3_ACCESS_DENIED,
                            "An ACL cannot change the owner.");
         }
@@ -123,7 +123,7 @@ static bool names_user(const Gabion__S3__Grant *grant,
     case GRANTEE_ALL_USERS:
         return true;
     case GRANTEE_AUTHENTICATED_USERS:
-        return user != NULL;
+        return user != nullptr;
     default:
         return false;
     }
@@ -222,6 +222,6 @@ enum s3_error s3_acl_mark_bucket(struct s3_request *request,
                                  const Gabion__S3__Acl *acl)
 {
     return acl->n_grant > 0 && request->bucket->settings->created_ns == 0
-               ? bucket_update(request, keep_settings, NULL)
+               ? bucket_update(request, keep_settings, nullptr)
                : S3_OK;
 }

@@ -29,7 +29,7 @@ bool sharing_includes(const struct s3_request *request,
     is_shared = decide(&query) == DECISION_ALLOWED;
     if (!is_shared) {
         query.operation = S3_OP_GET_BUCKET_LOCATION;
-        query.prefix = NULL;
+        query.prefix = nullptr;
         is_shared = decide(&query) == DECISION_ALLOWED;
     }
     is_shared = is_shared && owner_check_path(&scratch, bucket) == S3_OK;

@@ -12,26 +12,26 @@ struct variable {
 };
 
 static const struct variable variables[] = {
-    { "${aws:username}", NULL },
-    { "${aws:userid}", NULL },
+    { "${aws:username}", nullptr },
+    { "${aws:userid}", nullptr },
     { "${*}", "*" },
     { "${?}", "?" },
     { "${$}", "$" },
-    { NULL, NULL },
+    { nullptr, nullptr },
 };
 
 /* The variable that `pattern` starts with, or NULL. */
 static const struct variable *find_variable(const char *pattern)
 {
     if (*pattern != '$') {
-        return NULL;
+        return nullptr;
     }
-    for (const struct variable *v = variables; v->name != NULL; v++) {
+    for (const struct variable *v = variables; v->name != nullptr; v++) {
         if (strncasecmp(pattern, v->name, strlen(v->name)) == 0) {
             return v;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Skip one UTF-8 character of a text that is not empty. */
@@ -50,7 +50,7 @@ static bool match_element(const char **pattern,
                           const struct wildcard_syntax *syntax)
 {
     const struct variable *variable =
-        syntax->has_variables ? find_variable(*pattern) : NULL;
+        syntax->has_variables ? find_variable(*pattern) : nullptr;
     const char *literal = *pattern;
     size_t size = 1;
 
@@ -62,9 +62,9 @@ static bool match_element(const char **pattern,
         *text = skip_character(*text);
         return true;
     }
-    if (variable != NULL) {
-        literal = variable->value != NULL ? variable->value : syntax->user;
-        if (literal == NULL) {
+    if (variable != nullptr) {
+        literal = variable->value != nullptr ? variable->value : syntax->user;
+        if (literal == nullptr) {
             return false;
         }
         size = strlen(literal);
@@ -73,14 +73,14 @@ static bool match_element(const char **pattern,
                               : strncmp(*text, literal, size)) != 0) {
         return false;
     }
-    *pattern += variable != NULL ? strlen(variable->name) : 1;
+    *pattern += variable != nullptr ? strlen(variable->name) : 1;
     *text += size;
     return true;
 }
 
 static bool spend(const struct wildcard_syntax *syntax, size_t n_steps)
 {
-    if (syntax->n_steps_left == NULL) {
+    if (syntax->n_steps_left == nullptr) {
         return true;
     }
     *syntax->n_steps_left -= (int64_t)n_steps;
@@ -101,8 +101,8 @@ static const char *find_candidate(const char *pattern,
         text = end - size;
     }
     found = memmem(text, (size_t)(end - text), pattern, size);
-    size += (size_t)((found != NULL ? found : end) - text);
-    return spend(syntax, 1 + size / SEARCH_BYTES_PER_STEP) ? found : NULL;
+    size += (size_t)((found != nullptr ? found : end) - text);
+    return spend(syntax, 1 + size / SEARCH_BYTES_PER_STEP) ? found : nullptr;
 }
 
 /* After a mismatch, only the last star has to take more of the text: whatever
@@ -111,27 +111,28 @@ bool wildcard_match(const char *pattern,
                     const char *text,
                     const struct wildcard_syntax *syntax)
 {
-    const char *after_star = NULL;
-    const char *star_end = NULL; /* of the text that the last star has taken */
-    const char *end = NULL;
+    const char *after_star = nullptr;
+    const char *star_end =
+        nullptr; /* of the text that the last star has taken */
+    const char *end = nullptr;
 
     while ((*pattern != '\0' || *text != '\0') && spend(syntax, 1)) {
         if (*pattern == '*' && syntax->has_wildcards) {
             after_star = pattern + 1;
         } else if (match_element(&pattern, &text, syntax)) {
             continue;
-        } else if (after_star == NULL || *star_end == '\0') {
+        } else if (after_star == nullptr || *star_end == '\0') {
             return false;
         } else {
             text = skip_character(star_end);
         }
-        if (end == NULL) {
+        if (end == nullptr) {
             end = text + strlen(text);
             (void)spend(syntax, (size_t)(end - text) / SEARCH_BYTES_PER_STEP);
         }
         pattern = after_star;
         text = star_end = find_candidate(pattern, text, end, syntax);
-        if (text == NULL) {
+        if (text == nullptr) {
             return false;
         }
     }
@@ -148,10 +149,10 @@ bool wildcard_match_any_case(const char *pattern, const char *text)
 
 bool wildcard_variables_are_known(const char *pattern)
 {
-    while ((pattern = strstr(pattern, "${")) != NULL) {
+    while ((pattern = strstr(pattern, "${")) != nullptr) {
         const struct variable *variable = find_variable(pattern);
 
-        if (variable == NULL) {
+        if (variable == nullptr) {
             return false;
         }
         pattern += strlen(variable->name);

@@ -34,20 +34,20 @@ static enum s3_error detect_scheme(struct s3_request *request,
                                    struct scheme *ret_scheme)
 {
     const char *header = http_header(request->http, "authorization");
-    bool is_query_v2 = s3_param(request, "AWSAccessKeyId") != NULL ||
-                       s3_param(request, "Signature") != NULL;
-    bool is_query_v4 = s3_param(request, "X-Amz-Algorithm") != NULL ||
-                       s3_param(request, "X-Amz-Signature") != NULL;
+    bool is_query_v2 = s3_param(request, "AWSAccessKeyId") != nullptr ||
+                       s3_param(request, "Signature") != nullptr;
+    bool is_query_v4 = s3_param(request, "X-Amz-Algorithm") != nullptr ||
+                       s3_param(request, "X-Amz-Signature") != nullptr;
 
-    if ((header != NULL) + is_query_v2 + is_query_v4 > 1) {
+    if ((header != nullptr) + is_query_v2 + is_query_v4 > 1) {
         return s3_fail(request, S3_INVALID_ARGUMENT,
                        "A request may have only one signature: in the "
                        "Authorization header or in the query.");
     }
     *ret_scheme =
-        (struct scheme){ ANONYMOUS, header != NULL ? SIGNATURE_IN_HEADER
-                                                   : SIGNATURE_IN_QUERY };
-    if (header == NULL) {
+        (struct scheme){ ANONYMOUS, header != nullptr ? SIGNATURE_IN_HEADER
+                                                      : SIGNATURE_IN_QUERY };
+    if (header == nullptr) {
         if (is_query_v2 || is_query_v4) {
             ret_scheme->version = is_query_v2 ? VERSION_2 : VERSION_4;
         }
@@ -68,11 +68,11 @@ static struct scheme detect_form_scheme(const struct s3_request *request)
 {
     struct scheme scheme = { ANONYMOUS, SIGNATURE_IN_FORM };
 
-    if (s3_header(request, "x-amz-credential") != NULL ||
-        s3_header(request, "x-amz-signature") != NULL) {
+    if (s3_header(request, "x-amz-credential") != nullptr ||
+        s3_header(request, "x-amz-signature") != nullptr) {
         scheme.version = VERSION_4;
-    } else if (s3_header(request, "awsaccesskeyid") != NULL ||
-               s3_header(request, "signature") != NULL) {
+    } else if (s3_header(request, "awsaccesskeyid") != nullptr ||
+               s3_header(request, "signature") != nullptr) {
         scheme.version = VERSION_2;
     }
     return scheme;
@@ -110,7 +110,7 @@ static enum s3_error verify(struct s3_request *request,
     if (error != S3_OK) {
         return error;
     }
-    if (token != NULL && token[0] != '\0' && user->session_name == NULL) {
+    if (token != nullptr && token[0] != '\0' && user->session_name == nullptr) {
         return s3_fail(request, S3_INVALID_TOKEN,
                        "This access key is not a temporary one: unset "
                        "AWS_SESSION_TOKEN.");
@@ -130,9 +130,9 @@ static bool implies_chunks(const struct http_request *http)
 {
     const char *encoding = http_header(http, "content-encoding");
 
-    return encoding != NULL && strstr(encoding, "aws-chunked") != NULL &&
-           (http_header(http, "x-amz-trailer") != NULL ||
-            http_header(http, "x-amz-decoded-content-length") != NULL);
+    return encoding != nullptr && strstr(encoding, "aws-chunked") != nullptr &&
+           (http_header(http, "x-amz-trailer") != nullptr ||
+            http_header(http, "x-amz-decoded-content-length") != nullptr);
 }
 
 static enum s3_error attach_chunks(struct s3_request *request,
@@ -141,13 +141,13 @@ static enum s3_error attach_chunks(struct s3_request *request,
     const char *length = s3_header(request, "x-amz-decoded-content-length");
     uint64_t size = HTTP_SIZE_UNKNOWN;
 
-    if (length != NULL && !decimal_parse(length, INT64_MAX, &size)) {
+    if (length != nullptr && !decimal_parse(length, INT64_MAX, &size)) {
         return s3_fail(request, S3_INVALID_ARGUMENT,
                        "x-amz-decoded-content-length must be a number.");
     }
     payload_attach(request,
                    aws_chunked_open(body_source_http(request), size, signature),
-                   NULL);
+                   nullptr);
     return S3_OK;
 }
 
@@ -156,17 +156,17 @@ static enum s3_error attach_body(struct s3_request *request,
                                  const struct signature *signature)
 {
     const char *hash = s3_header(request, "x-amz-content-sha256");
-    uint8_t *sha256 = NULL;
+    uint8_t *sha256 = nullptr;
 
-    if (hash == NULL || strcmp(hash, SIGNATURE_V4_UNSIGNED) == 0) {
+    if (hash == nullptr || strcmp(hash, SIGNATURE_V4_UNSIGNED) == 0) {
         if (implies_chunks(request->http)) {
-            return attach_chunks(request, NULL);
+            return attach_chunks(request, nullptr);
         }
     } else if (strcmp(hash, UNSIGNED_CHUNKS) == 0) {
-        return attach_chunks(request, NULL);
+        return attach_chunks(request, nullptr);
     } else if (strcmp(hash, SIGNED_CHUNKS) == 0 ||
                strcmp(hash, SIGNED_CHUNKS_TRAILER) == 0) {
-        return signature != NULL
+        return signature != nullptr
                    ? attach_chunks(request, signature)
                    : s3_fail(request, S3_INVALID_REQUEST,
                              "Signed chunks need Signature Version 4.");
@@ -216,7 +216,7 @@ enum s3_error auth_request(struct s3_request *request, const char *region)
         return error;
     }
     return attach_body(request,
-                       scheme.version == VERSION_4 ? &signature : NULL);
+                       scheme.version == VERSION_4 ? &signature : nullptr);
 }
 
 enum s3_error auth_sts_request(struct s3_request *request,
@@ -244,5 +244,5 @@ enum s3_error auth_sts_request(struct s3_request *request,
     }
     encoding_to_hex(sha256, sizeof sha256, hex);
     request->body_sha256 = hex;
-    return verify(request, scheme, NULL, &signature);
+    return verify(request, scheme, nullptr, &signature);
 }

@@ -46,7 +46,7 @@ static enum s3_error malformed(const struct decoder *decoder, const char *what)
 /* Make input available, unless it has ended. */
 static enum s3_error fill(struct decoder *decoder)
 {
-    const void *data = NULL;
+    const void *data = nullptr;
     enum s3_error error;
 
     if (decoder->n_input > 0 || decoder->is_input_done) {
@@ -105,7 +105,7 @@ static enum s3_error begin_signed_chunk(struct decoder *decoder,
     }
     (void)snprintf(decoder->provided, LINE_SIZE, "%s",
                    extension + strlen(CHUNK_SIGNATURE));
-    if (decoder->sha256 == NULL) {
+    if (decoder->sha256 == nullptr) {
         int rc = digest_new(DIGEST_SHA256, &decoder->sha256);
 
         if (rc != 0) {
@@ -154,7 +154,7 @@ static enum s3_error begin_chunk(struct decoder *decoder)
         (line[n_digits] != '\0' && line[n_digits] != ';')) {
         return malformed(decoder, "expected the size of a chunk");
     }
-    decoder->n_left = strtoull(line, NULL, 16);
+    decoder->n_left = strtoull(line, nullptr, 16);
     decoder->is_in_chunk = true;
     return decoder->is_signed ? begin_signed_chunk(decoder, line + n_digits)
                               : S3_OK;
@@ -182,7 +182,7 @@ static enum s3_error take_trailer(struct decoder *decoder, char *line)
     struct http_header *trailer = &decoder->source.trailer;
     const char *name = strsep(&line, ":");
 
-    if (line == NULL) {
+    if (line == nullptr) {
         return S3_MALFORMED_TRAILER;
     }
     line += strspn(line, " \t");
@@ -190,7 +190,7 @@ static enum s3_error take_trailer(struct decoder *decoder, char *line)
         (void)snprintf(decoder->provided, LINE_SIZE, "%s", line);
         return S3_OK;
     }
-    if (trailer->name != NULL) {
+    if (trailer->name != nullptr) {
         return S3_MALFORMED_TRAILER;
     }
     trailer->name = arena_strdup(arena, name);
@@ -220,7 +220,7 @@ static enum s3_error read_trailer(struct decoder *decoder)
             error = take_trailer(decoder, line);
         }
     }
-    if (error == S3_OK && decoder->source.trailer.name != NULL) {
+    if (error == S3_OK && decoder->source.trailer.name != nullptr) {
         error = verify(decoder, SIGNATURE_V4_TRAILER);
     }
     return error;
@@ -278,7 +278,7 @@ struct body_source *aws_chunked_open(struct body_source *encoded,
     decoder->source.request = encoded->request;
     decoder->source.size = size;
     decoder->encoded = encoded;
-    if (signature != NULL) {
+    if (signature != nullptr) {
         decoder->is_signed = true;
         decoder->signature = *signature;
         (void)snprintf(decoder->previous, LINE_SIZE, "%s", signature->value);

@@ -9,10 +9,10 @@ static enum s3_error read_http(struct body_source *source,
     int rc = http_read(request->http, size_max, ret_data, ret_size);
     enum s3_error error = s3_fail_errno(request, rc);
 
-    if (error == S3_OK && request->on_large_body != NULL &&
+    if (error == S3_OK && request->on_large_body != nullptr &&
         request->http->n_received > S3_SMALL_BODY_SIZE_MAX) {
         error = request->on_large_body(request->large_body_context, request);
-        request->on_large_body = NULL;
+        request->on_large_body = nullptr;
     }
     return error;
 }

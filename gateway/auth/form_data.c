@@ -53,7 +53,7 @@ static const char *find_parameter(struct arena *arena,
                                   const char *header,
                                   const char *name)
 {
-    for (const char *at = strchr(header, ';'); at != NULL;
+    for (const char *at = strchr(header, ';'); at != nullptr;
          at = strchr(at, ';')) {
         const char *key = at + 1 + strspn(at + 1, " \t");
         size_t length = strcspn(key, "=;");
@@ -69,7 +69,7 @@ static const char *find_parameter(struct arena *arena,
             return value;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* -------------------------------------------------------------------- input */
@@ -120,7 +120,7 @@ static enum s3_error read_until(struct parser *parser,
     first = parser->window + parser->start;
     size = parser->end - parser->start;
     found = memmem(first, size, delimiter, length);
-    size = found != NULL ? (size_t)(found - first) : size - (length - 1);
+    size = found != nullptr ? (size_t)(found - first) : size - (length - 1);
     *ret_data = first;
     *ret_size = size < size_max ? size : size_max;
     parser->start += size == 0 ? length : *ret_size;
@@ -245,9 +245,9 @@ static enum s3_error read_field(struct parser *parser,
 
 static const char *base_name(const char *path)
 {
-    const char *name = path != NULL ? path : "";
+    const char *name = path != nullptr ? path : "";
 
-    while (strpbrk(name, "/\\") != NULL) {
+    while (strpbrk(name, "/\\") != nullptr) {
         name = strpbrk(name, "/\\") + 1;
     }
     return name;
@@ -267,7 +267,7 @@ static enum s3_error read_parts(struct parser *parser, struct form_data *form)
             return error;
         }
         name = find_parameter(parser->arena, disposition, "name");
-        if (name == NULL) {
+        if (name == nullptr) {
             return S3_MALFORMED_POST_REQUEST;
         }
         if (strcasecmp(name, "file") == 0) {
@@ -289,13 +289,13 @@ enum s3_error form_data_parse(struct body_source *body,
     struct parser *parser;
     const char *boundary;
 
-    if (content_type == NULL ||
+    if (content_type == nullptr ||
         strncasecmp(content_type, MEDIA_TYPE, strlen(MEDIA_TYPE)) != 0) {
         return s3_fail(body->request, S3_PRECONDITION_FAILED,
                        "A POST to a bucket must be of type " MEDIA_TYPE ".");
     }
     boundary = find_parameter(arena, content_type, "boundary");
-    if (boundary == NULL || boundary[0] == '\0' ||
+    if (boundary == nullptr || boundary[0] == '\0' ||
         strlen(boundary) > BOUNDARY_LENGTH_MAX) {
         return S3_MALFORMED_POST_REQUEST;
     }

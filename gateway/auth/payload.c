@@ -65,10 +65,10 @@ static enum s3_error parse_md5(struct s3_request *request)
     const char *text = s3_header(request, "content-md5");
     size_t size;
 
-    payload->has_md5 = text != NULL;
-    if (text != NULL && (encoding_from_base64(text, sizeof payload->md5,
-                                              payload->md5, &size) != 0 ||
-                         size != sizeof payload->md5)) {
+    payload->has_md5 = text != nullptr;
+    if (text != nullptr && (encoding_from_base64(text, sizeof payload->md5,
+                                                 payload->md5, &size) != 0 ||
+                            size != sizeof payload->md5)) {
         return S3_INVALID_DIGEST;
     }
     return S3_OK;
@@ -131,7 +131,7 @@ static enum s3_error take_checksum_value(struct s3_request *request,
                                  header->name, algorithm);
 
     if (error != S3_OK ||
-        (param != NULL && strcmp(param, PLACEHOLDER_CRC32) == 0 &&
+        (param != nullptr && strcmp(param, PLACEHOLDER_CRC32) == 0 &&
          strcmp(header->value, param) == 0)) {
         return error;
     }
@@ -221,7 +221,7 @@ static enum s3_error begin(struct s3_request *request,
     if (rc == 0 && (needs_md5 || payload->has_md5)) {
         rc = digest_new(DIGEST_MD5, &payload->md5_state);
     }
-    if (rc == 0 && payload->sha256 != NULL) {
+    if (rc == 0 && payload->sha256 != nullptr) {
         rc = digest_new(DIGEST_SHA256, &payload->sha256_state);
     }
     return s3_fail_errno(request, rc);
@@ -232,7 +232,7 @@ enum s3_error payload_begin(struct s3_request *request,
                             uint64_t size_max)
 {
     if (request->http->body_size == 0 &&
-        http_header(request->http, "content-length") == NULL) {
+        http_header(request->http, "content-length") == nullptr) {
         return S3_MISSING_CONTENT_LENGTH;
     }
     request->payload->size_max = size_max;
@@ -247,10 +247,10 @@ static enum s3_error take_trailer(struct s3_request *request)
     const struct http_header *trailer = &request->payload->source->trailer;
     enum s3_checksum_algorithm algorithm = request->payload->trailer_algorithm;
 
-    if (algorithm == S3_CHECKSUM_NONE && trailer->name == NULL) {
+    if (algorithm == S3_CHECKSUM_NONE && trailer->name == nullptr) {
         return S3_OK;
     }
-    if (algorithm == S3_CHECKSUM_NONE || trailer->name == NULL ||
+    if (algorithm == S3_CHECKSUM_NONE || trailer->name == nullptr ||
         s3_checksum_by_header(trailer->name) != algorithm) {
         return s3_fail(
             request, S3_MALFORMED_TRAILER,
@@ -266,16 +266,16 @@ static enum s3_error verify_digests(struct s3_request *request)
     uint8_t sha256[DIGEST_SHA256_SIZE] = { 0 };
     int rc = s3_checksum_finish(&payload->checksum_state, &summary->checksum);
 
-    if (rc == 0 && payload->md5_state != NULL) {
+    if (rc == 0 && payload->md5_state != nullptr) {
         rc = digest_finish(payload->md5_state, summary->md5);
     }
-    if (rc == 0 && payload->sha256_state != NULL) {
+    if (rc == 0 && payload->sha256_state != nullptr) {
         rc = digest_finish(payload->sha256_state, sha256);
     }
     if (rc != 0) {
         return s3_fail_errno(request, rc);
     }
-    if (payload->sha256 != NULL &&
+    if (payload->sha256 != nullptr &&
         memcmp(payload->sha256, sha256, sizeof sha256) != 0) {
         return S3_X_AMZ_CONTENT_SHA256_MISMATCH;
     }
@@ -353,10 +353,10 @@ enum s3_error payload_read(struct s3_request *request,
     if (payload->summary.size > payload->size_max) {
         return fail_too_large(request);
     }
-    if (payload->md5_state != NULL) {
+    if (payload->md5_state != nullptr) {
         digest_update(payload->md5_state, *ret_data, *ret_size);
     }
-    if (payload->sha256_state != NULL) {
+    if (payload->sha256_state != nullptr) {
         digest_update(payload->sha256_state, *ret_data, *ret_size);
     }
     s3_checksum_update(&payload->checksum_state, *ret_data, *ret_size);

@@ -26,7 +26,8 @@ static enum s3_error set_key(struct s3_request *request, const char *filename)
     const char *pattern = s3_header(request, "key");
     struct text key = { .arena = request->arena };
 
-    while (pattern != NULL && *pattern != '\0' && key.size <= S3_KEY_SIZE_MAX) {
+    while (pattern != nullptr && *pattern != '\0' &&
+           key.size <= S3_KEY_SIZE_MAX) {
         if (text_starts_with(pattern, FILENAME_VARIABLE)) {
             text_add(&key, filename);
             pattern += strlen(FILENAME_VARIABLE);
@@ -95,7 +96,7 @@ enum s3_error post_form_accept(struct s3_request *request,
     const char *acl = s3_header(request, "acl");
 
     sized->range.size_max = UINT64_MAX;
-    if (policy != NULL) {
+    if (policy != nullptr) {
         enum s3_error error = post_policy_check(request, policy, &sized->range);
 
         if (error != S3_OK) {
@@ -104,7 +105,7 @@ enum s3_error post_form_accept(struct s3_request *request,
     }
     /* The form's policy is about the key as it was sent. */
     request->key = address_trim_key(request->key);
-    if (acl != NULL) {
+    if (acl != nullptr) {
         form->fields[form->n_fields++] =
             (struct http_header){ "x-amz-acl", acl };
         request->n_headers = form->n_fields;
@@ -112,6 +113,6 @@ enum s3_error post_form_accept(struct s3_request *request,
     sized->source = *form->file;
     sized->source.read = read_sized;
     sized->file = form->file;
-    payload_attach(request, &sized->source, NULL);
+    payload_attach(request, &sized->source, nullptr);
     return S3_OK;
 }

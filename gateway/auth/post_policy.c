@@ -51,7 +51,7 @@ static const char *cover_field(struct check *check, const char *name)
  * pass for an image. */
 static bool all_types_start_with(const char *types, const char *prefix)
 {
-    for (const char *comma = strchr(types, ','); comma != NULL;
+    for (const char *comma = strchr(types, ','); comma != nullptr;
          comma = strchr(comma + 1, ',')) {
         if (!text_starts_with(comma + 1 + strspn(comma + 1, " \t"), prefix)) {
             return false;
@@ -69,7 +69,7 @@ static enum s3_error check_field(struct check *check,
     const char *value = cover_field(check, name);
     bool is_met;
 
-    if (wanted == NULL) {
+    if (wanted == nullptr) {
         return invalid(check->request,
                        "a field must be compared with a string");
     }
@@ -80,7 +80,7 @@ static enum s3_error check_field(struct check *check,
     } else {
         is_met = text_starts_with(value, wanted);
     }
-    if (!is_met && check->failed == NULL) {
+    if (!is_met && check->failed == nullptr) {
         check->failed = name;
     }
     return S3_OK;
@@ -117,7 +117,7 @@ static enum s3_error check_array(struct check *check, const json_t *condition)
     const char *field = json_string_value(json_array_get(condition, 1));
     bool is_prefix;
 
-    if (json_array_size(condition) != 3 || verb == NULL) {
+    if (json_array_size(condition) != 3 || verb == nullptr) {
         return invalid(check->request, "a condition must be an object with one "
                                        "member or an array of three");
     }
@@ -130,7 +130,7 @@ static enum s3_error check_array(struct check *check, const json_t *condition)
             check->request,
             "the operators are eq, starts-with and content-length-range");
     }
-    if (field == NULL || field[0] != '$') {
+    if (field == nullptr || field[0] != '$') {
         return invalid(check->request, "the name of a field must begin with $");
     }
     return check_field(check, field + 1, is_prefix,
@@ -162,25 +162,25 @@ static bool needs_condition(const char *name)
 static enum s3_error decide(const struct check *check, int64_t expiry_s)
 {
     struct s3_request *request = check->request;
-    const char *extra = check->has_bucket ? NULL : "bucket";
+    const char *extra = check->has_bucket ? nullptr : "bucket";
 
     if (request->time_ns / NS_PER_S >= expiry_s) {
         return s3_fail(request, S3_ACCESS_DENIED,
                        "Invalid according to Policy: Policy expired.");
     }
-    if (check->failed != NULL) {
+    if (check->failed != nullptr) {
         return s3_fail(
             request, S3_ACCESS_DENIED,
             "Invalid according to Policy: Policy Condition failed: %s",
             check->failed);
     }
-    for (size_t i = 0; i < request->n_headers && extra == NULL; i++) {
+    for (size_t i = 0; i < request->n_headers && extra == nullptr; i++) {
         if (!check->is_covered[i] &&
             needs_condition(request->headers[i].name)) {
             extra = request->headers[i].name;
         }
     }
-    if (extra != NULL) {
+    if (extra != nullptr) {
         return s3_fail(request, S3_ACCESS_DENIED,
                        "Invalid according to Policy: Extra input fields: %s",
                        extra);
@@ -196,7 +196,7 @@ static enum s3_error check_document(struct check *check, const json_t *policy)
     enum s3_error error = S3_OK;
     int64_t expiry_s;
 
-    if (expiration == NULL || !date_parse_iso(expiration, &expiry_s)) {
+    if (expiration == nullptr || !date_parse_iso(expiration, &expiry_s)) {
         return invalid(
             check->request,
             "expiration must be a time such as 2030-01-01T00:00:00Z");
@@ -226,9 +226,10 @@ static json_t *decode(struct arena *arena, const char *base64)
     }
     json = arena_alloc(arena, length + 1);
     if (encoding_from_base64(joined, length, json, &size) != 0) {
-        return NULL;
+        return nullptr;
     }
-    return json_loadb((const char *)json, size, JSON_REJECT_DUPLICATES, NULL);
+    return json_loadb((const char *)json, size, JSON_REJECT_DUPLICATES,
+                      nullptr);
 }
 
 enum s3_error post_policy_check(struct s3_request *request,
@@ -243,7 +244,7 @@ enum s3_error post_policy_check(struct s3_request *request,
     json_t *policy = decode(request->arena, base64);
     enum s3_error error;
 
-    if (policy == NULL) {
+    if (policy == nullptr) {
         return invalid(request, "it must be JSON, encoded in base64");
     }
     error = check_document(&check, policy);

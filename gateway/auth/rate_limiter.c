@@ -25,17 +25,17 @@ int rate_limiter_new(struct rate_limiter **ret_limiter)
 {
     struct rate_limiter *limiter = calloc(1, sizeof *limiter);
 
-    if (limiter == NULL) {
+    if (limiter == nullptr) {
         return -ENOMEM;
     }
-    (void)pthread_mutex_init(&limiter->lock, NULL);
+    (void)pthread_mutex_init(&limiter->lock, nullptr);
     *ret_limiter = limiter;
     return 0;
 }
 
 void rate_limiter_free(struct rate_limiter *limiter)
 {
-    if (limiter == NULL) {
+    if (limiter == nullptr) {
         return;
     }
     (void)pthread_mutex_destroy(&limiter->lock);
@@ -47,7 +47,7 @@ static struct account *find_account_locked(struct rate_limiter *limiter,
                                            uint64_t client,
                                            int64_t now_ns)
 {
-    struct account *account = NULL;
+    struct account *account = nullptr;
 
     for (size_t i = 0; i < MAP_CLIENTS_MAX; i++) {
         struct account *next =
@@ -57,7 +57,7 @@ static struct account *find_account_locked(struct rate_limiter *limiter,
             account = next;
             break;
         }
-        if (account == NULL || next->used_ns < account->used_ns) {
+        if (account == nullptr || next->used_ns < account->used_ns) {
             account = next;
         }
     }

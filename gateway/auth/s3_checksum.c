@@ -102,7 +102,8 @@ int s3_checksum_choose_type(enum s3_checksum_algorithm algorithm,
                                       ? S3_CHECKSUM_FULL_OBJECT
                                       : S3_CHECKSUM_COMPOSITE;
 
-    if (name == NULL || strcasecmp(name, s3_checksum_type_name(usual)) == 0) {
+    if (name == nullptr ||
+        strcasecmp(name, s3_checksum_type_name(usual)) == 0) {
         *ret_type = usual;
         return 0;
     }
@@ -180,7 +181,7 @@ int s3_checksum_init(struct s3_checksum_state *state,
 void s3_checksum_close(struct s3_checksum_state *state)
 {
     digest_free(state->digest);
-    state->digest = NULL;
+    state->digest = nullptr;
 }
 
 void s3_checksum_update(struct s3_checksum_state *state,
@@ -191,7 +192,7 @@ void s3_checksum_update(struct s3_checksum_state *state,
 
     if (algorithm->is_crc) {
         state->crc = crc_extend(algorithm->crc, state->crc, data, size);
-    } else if (state->digest != NULL) {
+    } else if (state->digest != nullptr) {
         digest_update(state->digest, data, size);
     }
 }
@@ -227,7 +228,7 @@ int s3_checksum_finish(struct s3_checksum_state *state,
 
     *ret_checksum = (struct s3_checksum){ .algorithm = state->algorithm,
                                           .n_parts = state->n_parts };
-    if (state->digest != NULL) {
+    if (state->digest != nullptr) {
         return digest_finish(state->digest, ret_checksum->value);
     }
     for (size_t i = 0; i < size; i++) {

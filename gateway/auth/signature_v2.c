@@ -66,7 +66,7 @@ static enum s3_error parse_header(struct s3_request *request,
     const char *date = http_header(request->http, "x-amz-date");
     int64_t time_s;
 
-    if (colon == NULL) {
+    if (colon == nullptr) {
         return s3_fail(
             request, S3_INVALID_ARGUMENT,
             "The Authorization header must be AWS AccessKeyId:Signature.");
@@ -74,10 +74,10 @@ static enum s3_error parse_header(struct s3_request *request,
     signature->access_key =
         arena_copy(request->arena, credentials, (size_t)(colon - credentials));
     signature->value = colon + 1;
-    if (date == NULL) {
+    if (date == nullptr) {
         date = http_header(request->http, "date");
     }
-    if (date == NULL || !date_parse_http(date, &time_s) || time_s < 0) {
+    if (date == nullptr || !date_parse_http(date, &time_s) || time_s < 0) {
         return s3_fail(
             request, S3_ACCESS_DENIED,
             "Authentication requires a valid Date or x-amz-date header.");
@@ -94,8 +94,8 @@ static enum s3_error parse_query(struct s3_request *request,
 
     signature->access_key = s3_param(request, "AWSAccessKeyId");
     signature->value = s3_param(request, "Signature");
-    if (signature->access_key == NULL || signature->value == NULL ||
-        expires == NULL || !decimal_parse(expires, INT64_MAX, &expiry_s)) {
+    if (signature->access_key == nullptr || signature->value == nullptr ||
+        expires == nullptr || !decimal_parse(expires, INT64_MAX, &expiry_s)) {
         return s3_fail(request, S3_ACCESS_DENIED,
                        "A presigned URL needs AWSAccessKeyId, Signature and "
                        "Expires, in seconds since the epoch.");
@@ -108,8 +108,8 @@ static enum s3_error parse_form(struct s3_request *request,
 {
     signature->access_key = s3_header(request, "awsaccesskeyid");
     signature->value = s3_header(request, "signature");
-    if (signature->access_key == NULL || signature->value == NULL ||
-        s3_header(request, "policy") == NULL) {
+    if (signature->access_key == nullptr || signature->value == nullptr ||
+        s3_header(request, "policy") == nullptr) {
         return s3_fail(request, S3_INVALID_ARGUMENT,
                        "A signed form needs the fields AWSAccessKeyId, policy "
                        "and signature before the file.");
@@ -136,7 +136,7 @@ enum s3_error signature_v2_parse(struct s3_request *request,
 
 static void add_line(struct text *text, const char *value)
 {
-    text_add(text, value != NULL ? value : "");
+    text_add(text, value != nullptr ? value : "");
     text_add_char(text, '\n');
 }
 
@@ -202,9 +202,9 @@ static const char *string_to_sign(const struct s3_request *request,
     if (signature->place == SIGNATURE_IN_QUERY) {
         add_line(&text, s3_param(request, "Expires"));
     } else {
-        add_line(&text, http_header(http, "x-amz-date") == NULL
+        add_line(&text, http_header(http, "x-amz-date") == nullptr
                             ? http_header(http, "date")
-                            : NULL);
+                            : nullptr);
     }
     add_amz_headers(request, &text);
     if (request->is_virtual_host) {
@@ -238,9 +238,10 @@ static const char *path_with_slash(const struct s3_request *request)
 {
     const char *path = request->http->path;
 
-    return request->key == NULL && strrchr(path, '/') == path && path[1] != '\0'
+    return request->key == nullptr && strrchr(path, '/') == path &&
+                   path[1] != '\0'
                ? arena_printf(request->arena, "%s/", path)
-               : NULL;
+               : nullptr;
 }
 
 /* Older botocore takes the parameter that selects the operation for a part of
@@ -251,10 +252,10 @@ static const char *path_with_selector(const struct s3_request *request)
     const char *query = request->http->query;
     const char *first = arena_copy(request->arena, query, strcspn(query, "&"));
 
-    return strchr(first, '=') == NULL || strcmp(first, "list-type=2") == 0
+    return strchr(first, '=') == nullptr || strcmp(first, "list-type=2") == 0
                ? arena_printf(request->arena, "%s?%s", request->http->path,
                               first)
-               : NULL;
+               : nullptr;
 }
 
 static bool signs_path(const struct s3_request *request,
@@ -262,7 +263,7 @@ static bool signs_path(const struct s3_request *request,
                        const char *secret,
                        const char *path)
 {
-    return path != NULL &&
+    return path != nullptr &&
            signs(signature, secret, string_to_sign(request, signature, path));
 }
 

@@ -52,7 +52,7 @@ static void find_in_header(struct s3_request *request,
                               http_header(request->http, "authorization"));
 
     fields->algorithm = strsep(&rest, " ");
-    while (rest != NULL) {
+    while (rest != nullptr) {
         char *value = strsep(&rest, ", ");
         const char *name = strsep(&value, "=");
 
@@ -65,7 +65,7 @@ static void find_in_header(struct s3_request *request,
         }
     }
     fields->date = http_header(request->http, "x-amz-date");
-    if (fields->date == NULL) {
+    if (fields->date == nullptr) {
         fields->date = http_header(request->http, "date");
     }
 }
@@ -101,13 +101,13 @@ static bool parse_date(struct arena *arena,
     time_t time;
     struct tm tm;
 
-    if (date == NULL || (!date_parse_iso(date, &signature->time_s) &&
-                         !date_parse_http(date, &signature->time_s))) {
+    if (date == nullptr || (!date_parse_iso(date, &signature->time_s) &&
+                            !date_parse_http(date, &signature->time_s))) {
         return false;
     }
     time = (time_t)signature->time_s;
     signature->timestamp = timestamp;
-    return time >= 0 && gmtime_r(&time, &tm) != NULL &&
+    return time >= 0 && gmtime_r(&time, &tm) != nullptr &&
            strftime(timestamp, TIMESTAMP_SIZE, "%Y%m%dT%H%M%SZ", &tm) > 0;
 }
 
@@ -143,7 +143,7 @@ static enum s3_error parse_credential(struct s3_request *request,
                          "The credential must be ACCESS-KEY/DATE/REGION%s.",
                          end));
     }
-    if (region != NULL &&
+    if (region != nullptr &&
         (strlen(region) != length || memcmp(named, region, length) != 0)) {
         s3_add_error_detail(request, "Region", region);
         return malformed(
@@ -163,7 +163,7 @@ static enum s3_error check_validity(struct s3_request *request,
     const char *expires = s3_param(request, "X-Amz-Expires");
     uint64_t expires_s;
 
-    if (expires == NULL) {
+    if (expires == nullptr) {
         return malformed(request, signature, "X-Amz-Expires is missing.");
     }
     if (!decimal_parse(expires, SIGNATURE_V4_EXPIRES_S_MAX, &expires_s)) {
@@ -194,18 +194,19 @@ enum s3_error signature_v4_parse(struct s3_request *request,
     } else {
         find_in_form(request, ret_signature, &fields);
     }
-    if (fields.algorithm == NULL ||
+    if (fields.algorithm == nullptr ||
         strcmp(fields.algorithm, SIGNATURE_V4_ALGORITHM) != 0) {
         return malformed(request, ret_signature,
                          "The algorithm must be " SIGNATURE_V4_ALGORITHM ".");
     }
-    if (fields.credential == NULL || ret_signature->signed_headers == NULL ||
-        ret_signature->value == NULL) {
+    if (fields.credential == nullptr ||
+        ret_signature->signed_headers == nullptr ||
+        ret_signature->value == nullptr) {
         return malformed(
             request, ret_signature,
             "The credential, the signed headers or the signature is missing.");
     }
-    if (place == SIGNATURE_IN_FORM && s3_header(request, "policy") == NULL) {
+    if (place == SIGNATURE_IN_FORM && s3_header(request, "policy") == nullptr) {
         return malformed(
             request, ret_signature,
             "A signed form needs the field policy before the file.");
@@ -250,9 +251,9 @@ static enum s3_error check_coverage(struct s3_request *request,
                                     const struct signature *signature)
 {
     const struct http_request *http = request->http;
-    const char *missing = is_signed(signature, "host") ? NULL : "host";
+    const char *missing = is_signed(signature, "host") ? nullptr : "host";
 
-    for (size_t i = 0; i < http->n_headers && missing == NULL; i++) {
+    for (size_t i = 0; i < http->n_headers && missing == nullptr; i++) {
         const char *name = http->headers[i].name;
 
         if (strncmp(name, "x-amz-", 6) == 0 &&
@@ -261,7 +262,7 @@ static enum s3_error check_coverage(struct s3_request *request,
             missing = name;
         }
     }
-    if (missing == NULL) {
+    if (missing == nullptr) {
         return S3_OK;
     }
     s3_add_error_detail(request, "HeadersNotSigned", missing);
@@ -344,17 +345,17 @@ static const char *payload_hash(const struct s3_request *request,
 {
     const char *hash = http_header(request->http, "x-amz-content-sha256");
 
-    if (request->body_sha256 != NULL) {
+    if (request->body_sha256 != nullptr) {
         return request->body_sha256;
     }
     if (signature->place == SIGNATURE_IN_HEADER) {
-        return hash == NULL && request->http->body_size == 0 ? EMPTY_SHA256
-                                                             : hash;
+        return hash == nullptr && request->http->body_size == 0 ? EMPTY_SHA256
+                                                                : hash;
     }
     /* A header takes precedence over the query when the body is checked, so an
      * unsigned header must not be allowed to override a signed parameter. */
-    if (s3_param(request, "X-Amz-Content-Sha256") != NULL ||
-        (hash != NULL && is_signed(signature, "x-amz-content-sha256"))) {
+    if (s3_param(request, "X-Amz-Content-Sha256") != nullptr ||
+        (hash != nullptr && is_signed(signature, "x-amz-content-sha256"))) {
         return s3_header(request, "x-amz-content-sha256");
     }
     return SIGNATURE_V4_UNSIGNED;
@@ -451,7 +452,7 @@ static enum s3_error verify_request(struct s3_request *request,
         return S3_OK;
     }
     path = url_decode(arena, path, strlen(path));
-    if (path != NULL) {
+    if (path != nullptr) {
         canonical =
             canonical_request(request, signature, url_encode_path(arena, path));
         if (signs_request(arena, signature, canonical, &string)) {
@@ -479,7 +480,7 @@ enum s3_error signature_v4_verify(struct s3_request *request,
                    ? S3_OK
                    : signature_fail(request, policy);
     }
-    if (payload_hash(request, signature) == NULL) {
+    if (payload_hash(request, signature) == nullptr) {
         return s3_fail(
             request, S3_INVALID_REQUEST,
             "Missing required header for this request: x-amz-content-sha256");

@@ -90,7 +90,7 @@ int temporary_key_open(struct arena *arena,
     }
     *ret_session = arena_unpack(arena, &gabion__s3_session__descriptor,
                                 message.data, message.size);
-    return *ret_session != NULL
+    return *ret_session != nullptr
                ? access_key_derive_secret(master, key.id, ret_secret)
                : -EBADMSG;
 }

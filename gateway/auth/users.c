@@ -42,20 +42,20 @@ int users_new(struct client *client, struct users **ret_users)
 {
     struct users *users = calloc(1, sizeof *users);
 
-    if (users == NULL || rate_limiter_new(&users->limiter) != 0) {
+    if (users == nullptr || rate_limiter_new(&users->limiter) != 0) {
         free(users);
         return -ENOMEM;
     }
     users->client = client;
-    (void)pthread_mutex_init(&users->refresh_lock, NULL);
-    (void)pthread_mutex_init(&users->master_lock, NULL);
+    (void)pthread_mutex_init(&users->refresh_lock, nullptr);
+    (void)pthread_mutex_init(&users->master_lock, nullptr);
     *ret_users = users;
     return 0;
 }
 
 void users_free(struct users *users)
 {
-    if (users == NULL) {
+    if (users == nullptr) {
         return;
     }
     rate_limiter_free(users->limiter);
@@ -70,7 +70,7 @@ static void sleep_ns(int64_t duration_ns)
     if (duration_ns > 0) {
         const struct timespec duration = timespec_of_ns(duration_ns);
 
-        (void)nanosleep(&duration, NULL);
+        (void)nanosleep(&duration, nullptr);
     }
 }
 
@@ -114,7 +114,7 @@ static void add_aliases(struct arena *arena,
     for (size_t i = 0; i < map->n_aliases; i++) {
         n += strcmp(map->aliases[i].name, user->name) == 0;
     }
-    user->aliases = ids = n > 0 ? ARENA_NEW(arena, uint64_t, n) : NULL;
+    user->aliases = ids = n > 0 ? ARENA_NEW(arena, uint64_t, n) : nullptr;
     for (size_t i = 0; user->n_aliases < n; i++) {
         if (strcmp(map->aliases[i].name, user->name) == 0) {
             ids[user->n_aliases++] = map->aliases[i].id;
@@ -155,7 +155,7 @@ static const struct cluster_client_entry *find_client(
             return client;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static const struct user *find(struct s3_request *request,
@@ -166,7 +166,7 @@ static const struct user *find(struct s3_request *request,
     const struct cluster_client_entry *client =
         find_client(map, matches, wanted);
     const struct user *user =
-        client != NULL ? new_user(request->arena, map, client) : NULL;
+        client != nullptr ? new_user(request->arena, map, client) : nullptr;
 
     cluster_map_unref(map);
     return user;
@@ -213,8 +213,8 @@ const struct user *users_find_id(struct s3_request *request, uint64_t id)
 {
     struct cluster_map *map = fs_whole_map(request->users->client);
     const char *name = cluster_aliases_find(map, id);
-    const struct user *user = name != NULL ? find(request, has_name, name)
-                                           : find(request, has_id, &id);
+    const struct user *user = name != nullptr ? find(request, has_name, name)
+                                              : find(request, has_id, &id);
 
     cluster_map_unref(map);
     return user;
@@ -224,7 +224,7 @@ const struct user *users_find_name(struct s3_request *request, const char *name)
 {
     const struct user *user = find(request, has_name, name);
 
-    if (user == NULL && role_is_name(name)) {
+    if (user == nullptr && role_is_name(name)) {
         refresh_map(request->users);
         user = find(request, has_name, name);
     }
@@ -285,7 +285,7 @@ enum s3_error users_get_master(struct s3_request *request,
 
 static const char *copy_policy(struct arena *arena, const char *policy)
 {
-    return policy[0] != '\0' ? arena_strdup(arena, policy) : NULL;
+    return policy[0] != '\0' ? arena_strdup(arena, policy) : nullptr;
 }
 
 /* A user with its policy, and with the restrictions of `key` unless that is
@@ -297,11 +297,11 @@ static struct user *new_caller(struct arena *arena,
 {
     struct user *user = new_user(arena, map, client);
 
-    if (client->s3.identity != NULL) {
+    if (client->s3.identity != nullptr) {
         user->policies[USER_POLICY] =
             copy_policy(arena, client->s3.identity->policy);
     }
-    if (key != NULL) {
+    if (key != nullptr) {
         (void)snprintf(user->credential, sizeof user->credential, "%s",
                        key->access_key);
         user->key_id = arena_strdup(arena, cluster_s3_key_id(key));
@@ -317,7 +317,7 @@ static bool find_credential(const struct cluster_client_entry *client,
                             const char *id,
                             Gabion__S3Key *ret_key)
 {
-    if (client == NULL || !cluster_s3_is_user(client)) {
+    if (client == nullptr || !cluster_s3_is_user(client)) {
         return false;
     }
     for (size_t i = 0; i < cluster_s3_count_keys(&client->s3); i++) {
@@ -327,7 +327,8 @@ static bool find_credential(const struct cluster_client_entry *client,
         }
     }
     for (size_t i = 0;
-         client->s3.identity != NULL && i < client->s3.identity->n_web; i++) {
+         client->s3.identity != nullptr && i < client->s3.identity->n_web;
+         i++) {
         gabion__s3_key__init(ret_key);
         ret_key->access_key = client->s3.identity->web[i]->id;
         if (strcmp(ret_key->access_key, id) == 0) {
@@ -344,13 +345,13 @@ struct user *users_find_with_key(struct s3_request *request,
     struct cluster_map *map = fs_whole_map(request->users->client);
     const struct cluster_client_entry *client =
         find_client(map, has_name, name);
-    struct user *user = NULL;
+    struct user *user = nullptr;
     Gabion__S3Key key;
 
-    if (client != NULL &&
-        (key_id == NULL || cluster_s3_find_key(&client->s3, key_id, &key))) {
+    if (client != nullptr &&
+        (key_id == nullptr || cluster_s3_find_key(&client->s3, key_id, &key))) {
         user = new_caller(request->arena, map, client,
-                          key_id != NULL ? &key : NULL);
+                          key_id != nullptr ? &key : nullptr);
     }
     cluster_map_unref(map);
     return user;
@@ -369,7 +370,7 @@ struct user *users_find_with_webs(struct s3_request *request,
     struct cluster_map *map = fs_whole_map(request->users->client);
 
     client = find_client(map, has_name, name);
-    if (client == NULL || client->s3.identity == NULL ||
+    if (client == nullptr || client->s3.identity == nullptr ||
         client->s3.identity->n_web == 0) {
         cluster_map_unref(map);
         refresh_map(request->users);
@@ -377,9 +378,9 @@ struct user *users_find_with_webs(struct s3_request *request,
         client = find_client(map, has_name, name);
     }
     arena_defer(request->arena, release_map, map);
-    *ret_identity = client != NULL ? client->s3.identity : NULL;
-    return client != NULL ? new_caller(request->arena, map, client, NULL)
-                          : NULL;
+    *ret_identity = client != nullptr ? client->s3.identity : nullptr;
+    return client != nullptr ? new_caller(request->arena, map, client, nullptr)
+                             : nullptr;
 }
 
 /* Errors: those of users_find_key() */
@@ -394,13 +395,13 @@ static enum s3_error find_lasting(struct s3_request *request,
     enum s3_error error;
     Gabion__S3Key key;
 
-    if (client == NULL && access_key_is_importable(id)) {
+    if (client == nullptr && access_key_is_importable(id)) {
         cluster_map_unref(map);
         refresh_map(request->users);
         map = fs_whole_map(request->users->client);
         client = find_client(map, has_key, id);
     }
-    if (client != NULL && cluster_s3_find_key(&client->s3, id, &key)) {
+    if (client != nullptr && cluster_s3_find_key(&client->s3, id, &key)) {
         int rc = get_master(request->users, &master);
 
         rc = rc != 0 ? rc : cluster_s3_key_secret(&master, &key, ret_secret);
@@ -423,7 +424,7 @@ static struct user *find_parent(struct s3_request *request,
     Gabion__S3Key key;
     struct user *user = find_credential(client, session->parent, &key)
                             ? new_caller(request->arena, map, client, &key)
-                            : NULL;
+                            : nullptr;
 
     cluster_map_unref(map);
     return user;
@@ -454,11 +455,11 @@ static enum s3_error find_temporary(struct s3_request *request,
         return s3_refuse(request, "expired-session", S3_EXPIRED_TOKEN);
     }
     user = find_parent(request, session);
-    if (user == NULL) { /* the issuing gateway may have had a newer map */
+    if (user == nullptr) { /* the issuing gateway may have had a newer map */
         refresh_map(request->users);
         user = find_parent(request, session);
     }
-    if (user == NULL) {
+    if (user == nullptr) {
         return s3_refuse(request, "revoked-parent",
                          s3_fail(request, S3_INVALID_ACCESS_KEY_ID,
                                  "The key or web identity behind this "
@@ -479,14 +480,14 @@ enum s3_error users_find_key(struct s3_request *request,
     const struct temporary_key key = {
         access_key, s3_header(request, "x-amz-security-token")
     };
-    const struct user *user = NULL;
+    const struct user *user = nullptr;
     enum s3_error error =
-        key.token != NULL && key.token[0] != '\0' &&
+        key.token != nullptr && key.token[0] != '\0' &&
                 temporary_key_is_id(access_key)
             ? find_temporary(request, key, &user, ret_secret)
             : find_lasting(request, access_key, &user, ret_secret);
 
-    if (error == S3_OK && user != NULL && user->expires_s != 0 &&
+    if (error == S3_OK && user != nullptr && user->expires_s != 0 &&
         user->expires_s <= request->time_ns / NS_PER_S) {
         error = s3_refuse(
             request,
@@ -509,7 +510,7 @@ static const struct cluster_client_entry *current_client(
         cluster_map_client(map, user->id);
     Gabion__S3Key key;
 
-    return find_credential(client, user->credential, &key) ? client : NULL;
+    return find_credential(client, user->credential, &key) ? client : nullptr;
 }
 
 enum s3_error users_admit(struct s3_request *request)
@@ -520,12 +521,12 @@ enum s3_error users_admit(struct s3_request *request)
     struct cluster_map *map;
     enum s3_error error = S3_OK;
 
-    if (request->user == NULL) {
+    if (request->user == nullptr) {
         return S3_OK;
     }
     map = fs_whole_map(request->users->client);
     client = current_client(map, request->user);
-    if (client == NULL) {
+    if (client == nullptr) {
         error = S3_INVALID_ACCESS_KEY_ID;
     } else if (!rate_limiter_admit(request->users->limiter, client, direction,
                                    clock_mono_ns())) {
@@ -544,12 +545,12 @@ enum s3_error users_pace(struct s3_request *request,
     enum s3_error error = S3_OK;
     int64_t wait_ns = 0;
 
-    if (request->user == NULL) {
+    if (request->user == nullptr) {
         return S3_OK;
     }
     map = fs_whole_map(request->users->client);
     client = current_client(map, request->user);
-    if (client == NULL) {
+    if (client == nullptr) {
         error = S3_INVALID_ACCESS_KEY_ID;
     } else {
         wait_ns = rate_limiter_charge(request->users->limiter, client,

@@ -52,18 +52,18 @@ struct user {
 /* Whether the user, which may be NULL, has a policy of its own. */
 static inline bool user_has_policy(const struct user *user)
 {
-    return user != NULL && user->policies[USER_POLICY] != NULL;
+    return user != nullptr && user->policies[USER_POLICY] != nullptr;
 }
 
 /* Whether a stored owner or grantee is this user, which may be NULL. */
 static inline bool user_has_id(const struct user *user, uint64_t id)
 {
-    for (size_t i = 0; user != NULL && i < user->n_aliases; i++) {
+    for (size_t i = 0; user != nullptr && i < user->n_aliases; i++) {
         if (user->aliases[i] == id) {
             return true;
         }
     }
-    return user != NULL && user->id == id;
+    return user != nullptr && user->id == id;
 }
 
 enum users_direction {

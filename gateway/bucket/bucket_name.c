@@ -25,15 +25,16 @@ const char *bucket_name_defect(const char *name)
     if (strspn(name, "abcdefghijklmnopqrstuvwxyz" DIGITS ".-") != size) {
         return "may contain only lower-case letters, digits, dots and hyphens";
     }
-    if (strchr(".-", name[0]) != NULL || strchr(".-", name[size - 1]) != NULL) {
+    if (strchr(".-", name[0]) != nullptr ||
+        strchr(".-", name[size - 1]) != nullptr) {
         return "must begin and end with a letter or a digit";
     }
-    if (strstr(name, "..") != NULL || strstr(name, ".-") != NULL ||
-        strstr(name, "-.") != NULL) {
+    if (strstr(name, "..") != nullptr || strstr(name, ".-") != nullptr ||
+        strstr(name, "-.") != nullptr) {
         return "must have a letter or a digit on both sides of each dot";
     }
     if (is_like_address(name)) {
         return "must not have the form of an IP address";
     }
-    return NULL;
+    return nullptr;
 }

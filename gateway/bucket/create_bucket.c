@@ -32,8 +32,8 @@ static enum s3_error check_existing(struct s3_request *request,
     }
     if (wanted->location[0] != '\0' || wanted->n_tags > 0 ||
         wanted->ownership != bucket->settings->ownership ||
-        (wanted->object_lock != NULL &&
-         bucket->settings->object_lock == NULL) ||
+        (wanted->object_lock != nullptr &&
+         bucket->settings->object_lock == nullptr) ||
         strcmp(location_region(request, bucket), LOCATION_DEFAULT) != 0) {
         return S3_BUCKET_ALREADY_OWNED_BY_YOU;
     }
@@ -48,7 +48,7 @@ enum s3_error handle_create_bucket(struct s3_request *request)
     struct fs_properties properties;
     enum s3_error error;
 
-    if (defect != NULL) {
+    if (defect != nullptr) {
         return s3_fail(request, S3_INVALID_BUCKET_NAME, "A bucket name %s.",
                        defect);
     }

@@ -86,7 +86,7 @@ static int find_content(struct s3_request *request,
         struct key_entry entry;
         int rc = key_walk_next(walk, &entry);
 
-        if (rc != 0 || entry.key == NULL) {
+        if (rc != 0 || entry.key == nullptr) {
             return rc != 0 ? rc : refusal;
         }
         if (strcmp(entry.key, UPLOADS_KEY) == 0) {
@@ -119,7 +119,7 @@ static enum s3_error check_empty(struct s3_request *request)
         .root = request->bucket->info.ino,
         .prefix = "",
     };
-    struct key_walk *walk = NULL;
+    struct key_walk *walk = nullptr;
     const char *key = "";
     enum property rule = PROPERTIES;
     int rc = key_walk_new(&config, &walk);
@@ -163,7 +163,7 @@ static int remove_subdirectories(struct client *client,
     const struct fs_list_entry *entry;
     int rc = depth <= S3_KEY_DEPTH_MAX ? 0 : -ENOTEMPTY;
 
-    while (rc == 0 && (entry = dir_scan_next(&scan)) != NULL) {
+    while (rc == 0 && (entry = dir_scan_next(&scan)) != nullptr) {
         struct fs_name name = { directory, entry->name };
         struct fs_info info = { 0 };
 
@@ -191,7 +191,7 @@ static int remove_uploads(const struct store *store, uint64_t bucket_ino)
     int rc = bucket_find_reserved(store, bucket_ino, UPLOAD_DIRS_NAME,
                                   &scan.directory);
 
-    while (rc == 0 && (entry = dir_scan_next(&scan)) != NULL) {
+    while (rc == 0 && (entry = dir_scan_next(&scan)) != nullptr) {
         struct fs_name name = { scan.directory, entry->name };
 
         rc = upload_dirs_remove(store->client, name, entry->info.ino);

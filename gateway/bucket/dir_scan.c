@@ -29,7 +29,8 @@ static void read_page(struct dir_scan *scan)
         .from = scan->from,
         .prefix = scan->prefix,
         .limit = FS_LIST_LIMIT_MAX,
-        .needs_info = scan->describes_directories ? dir_scan_needs_all : NULL,
+        .needs_info =
+            scan->describes_directories ? dir_scan_needs_all : nullptr,
     };
 
     fs_listing_clear(&scan->page);
@@ -48,7 +49,7 @@ const struct fs_list_entry *dir_scan_next(struct dir_scan *scan)
         read_page(scan);
     }
     if (scan->index == scan->page.n_entries) {
-        return NULL;
+        return nullptr;
     }
     return &scan->page.entries[scan->index++];
 }

@@ -41,16 +41,16 @@ static enum s3_error check_rule(struct s3_request *request,
     const char *cipher = xml_child_text(by_default, "SSEAlgorithm");
     const char *key;
 
-    if (cipher != NULL && text_starts_with(cipher, KMS_PREFIX)) {
+    if (cipher != nullptr && text_starts_with(cipher, KMS_PREFIX)) {
         return s3_fail(request, S3_NOT_IMPLEMENTED,
                        "KMS is not implemented. Use " METADATA_CIPHER ".");
     }
-    if (cipher == NULL || strcmp(cipher, METADATA_CIPHER) != 0) {
+    if (cipher == nullptr || strcmp(cipher, METADATA_CIPHER) != 0) {
         return s3_fail(request, S3_MALFORMED_XML,
                        "The SSEAlgorithm must be " METADATA_CIPHER ".");
     }
     key = xml_child_text(by_default, "KMSMasterKeyID");
-    if (key != NULL && key[0] != '\0') {
+    if (key != nullptr && key[0] != '\0') {
         return s3_fail(request, S3_INVALID_ARGUMENT,
                        METADATA_CIPHER " takes no KMSMasterKeyID.");
     }
@@ -64,13 +64,13 @@ static enum s3_error set_rule(struct s3_request *request,
 {
     const struct xml_node *rule = *(const struct xml_node **)context;
     const char *bucket_key = xml_child_text(rule, "BucketKeyEnabled");
-    int rc = rule != NULL
+    int rc = rule != nullptr
                  ? protection_encrypt(request->store->client, &bucket->info)
                  : 0;
 
-    bucket->settings->encrypts = rule != NULL;
+    bucket->settings->encrypts = rule != nullptr;
     bucket->settings->has_bucket_key =
-        bucket_key != NULL && strcmp(bucket_key, "true") == 0;
+        bucket_key != nullptr && strcmp(bucket_key, "true") == 0;
     return s3_fail_errno(request, rc);
 }
 
@@ -97,7 +97,7 @@ enum s3_error handle_put_bucket_encryption(struct s3_request *request)
 
 enum s3_error handle_delete_bucket_encryption(struct s3_request *request)
 {
-    const struct xml_node *none = NULL;
+    const struct xml_node *none = nullptr;
     enum s3_error error = access_update_bucket(request, set_rule, &none);
 
     return error == S3_OK ? s3_reply_empty(request, 204) : error;

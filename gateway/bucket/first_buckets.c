@@ -17,7 +17,7 @@ static enum s3_error create(struct s3_request *request, const char *owner)
         return error;
     }
     request->user = users_find_name(request, owner);
-    if (request->user == NULL) {
+    if (request->user == nullptr) {
         return s3_fail(request, S3_ACCESS_DENIED,
                        "The S3 user %s does not exist.", owner);
     }
@@ -44,7 +44,7 @@ void first_buckets_create(struct store *store,
                           const char *owner,
                           const char *const *names)
 {
-    for (; names != NULL && *names != NULL; names++) {
+    for (; names != nullptr && *names != nullptr; names++) {
         struct arena arena = { 0 };
         struct http_request http = { .arena = &arena };
         struct s3_request request = { .http = &http,

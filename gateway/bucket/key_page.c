@@ -17,7 +17,7 @@ struct reader {
 
 static bool is_valid_key(const char *key)
 {
-    return strlen(key) <= S3_KEY_SIZE_MAX && key_defect(key) == NULL;
+    return strlen(key) <= S3_KEY_SIZE_MAX && key_defect(key) == nullptr;
 }
 
 static bool is_object(const struct fs_info *info, struct object *ret_object)
@@ -165,11 +165,11 @@ static int fill(struct reader *reader)
         struct key_entry entry;
         int rc = key_walk_next(reader->walk, &entry);
 
-        if (rc != 0 || entry.key == NULL) {
+        if (rc != 0 || entry.key == nullptr) {
             return rc;
         }
         rc = examine(reader, entry, &page->items[page->n_items]);
-        if (rc == 1 && reader->query->view != NULL) {
+        if (rc == 1 && reader->query->view != nullptr) {
             rc = screen(reader, &page->items[page->n_items], &entry.key);
         }
         if (rc < 0) {

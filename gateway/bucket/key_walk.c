@@ -120,7 +120,7 @@ static void drop_page(struct level *level)
         level->is_end = false;
     }
     for (size_t i = 0; i < level->n_deferred; i++) {
-        level->deferred[i].info = NULL;
+        level->deferred[i].info = nullptr;
     }
     fs_listing_clear(&level->page);
     drop_ahead(&level->ahead);
@@ -131,7 +131,7 @@ static bool is_hidden(const struct key_walk *walk,
                       const struct level *level,
                       const char *name)
 {
-    return level->parent == NULL && walk->config.hidden != NULL &&
+    return level->parent == nullptr && walk->config.hidden != nullptr &&
            strcmp(name, walk->config.hidden) == 0;
 }
 
@@ -180,7 +180,7 @@ static bool take_ahead(const struct key_walk *walk,
 {
     struct level *parent = level->parent;
 
-    if (!walk->config.reads_ahead || parent == NULL || level->is_read) {
+    if (!walk->config.reads_ahead || parent == nullptr || level->is_read) {
         return false;
     }
     level->is_read = true;
@@ -199,7 +199,7 @@ static bool take_ahead(const struct key_walk *walk,
             break;
         }
     }
-    return level->page.entries != NULL;
+    return level->page.entries != nullptr;
 }
 
 static int read_page(struct key_walk *walk,
@@ -212,7 +212,7 @@ static int read_page(struct key_walk *walk,
         .prefix = level->prefix,
         .limit = level->limit,
         .wants_directory = wants_directory,
-        .needs_info = walk->config.is_shallow ? dir_scan_needs_all : NULL,
+        .needs_info = walk->config.is_shallow ? dir_scan_needs_all : nullptr,
     };
     const struct fs_listing *page = &level->page;
     int rc;
@@ -251,7 +251,7 @@ static void defer_unread(struct level *level, const char *from)
             order > 0 || (order == 0 && level->cursor[size] == '\0');
 
         if (next != '\0' && next <= '/' && is_unread) {
-            defer(level, from, size, NULL);
+            defer(level, from, size, nullptr);
         }
     }
 }
@@ -294,7 +294,7 @@ static bool contains_target(const struct key_walk *walk,
 /* Whether only the subdirectory that the prefix names can match. */
 static bool leads_to_prefix(const struct level *level)
 {
-    return strchr(level->prefix, '/') != NULL;
+    return strchr(level->prefix, '/') != nullptr;
 }
 
 /* Start on the directory whose key is the current one. */
@@ -304,7 +304,7 @@ static int enter(struct key_walk *walk, uint64_t ino)
     struct level *level = calloc(1, sizeof *level);
     struct level *outer = walk->level;
 
-    if (level == NULL) {
+    if (level == nullptr) {
         return -ENOMEM;
     }
     level->parent = walk->level;
@@ -319,7 +319,7 @@ static int enter(struct key_walk *walk, uint64_t ino)
         size_t size = strcspn(level->prefix, "/");
 
         if (size > 0 && size <= NAME_MAX) {
-            defer(level, level->prefix, size, NULL);
+            defer(level, level->prefix, size, nullptr);
         }
         level->is_end = true;
     }
@@ -327,10 +327,10 @@ static int enter(struct key_walk *walk, uint64_t ino)
         seek_level(level, walk->from + level->key_size);
     }
 
-    for (unsigned n = 1; outer != NULL && n < N_PAGES_MAX; n++) {
+    for (unsigned n = 1; outer != nullptr && n < N_PAGES_MAX; n++) {
         outer = outer->parent;
     }
-    if (outer != NULL) {
+    if (outer != nullptr) {
         drop_page(outer);
     }
     return 0;
@@ -352,7 +352,7 @@ int key_walk_new(const struct key_walk_config *config,
     struct key_walk *walk = calloc(1, sizeof *walk);
     int rc;
 
-    if (walk == NULL) {
+    if (walk == nullptr) {
         return -ENOMEM;
     }
     walk->config = *config;
@@ -368,10 +368,10 @@ int key_walk_new(const struct key_walk_config *config,
 
 void key_walk_free(struct key_walk *walk)
 {
-    if (walk == NULL) {
+    if (walk == nullptr) {
         return;
     }
-    while (walk->level != NULL) {
+    while (walk->level != nullptr) {
         leave(walk);
     }
     fs_info_clear(&walk->found);
@@ -384,10 +384,10 @@ void key_walk_seek(struct key_walk *walk, const char *from)
         return;
     }
     snprintf(walk->from, sizeof walk->from, "%s", from);
-    while (walk->level != NULL && !contains_target(walk, walk->level)) {
+    while (walk->level != nullptr && !contains_target(walk, walk->level)) {
         leave(walk);
     }
-    if (walk->level != NULL) {
+    if (walk->level != nullptr) {
         seek_level(walk->level, walk->from + walk->level->key_size);
     }
 }
@@ -427,7 +427,7 @@ static int find_directory(struct key_walk *walk,
     } else {
         rc = fs_whole_lookup(walk->config.client, where, &walk->found);
     }
-    *ret_info = rc == 0 && S_ISDIR(walk->found.mode) ? &walk->found : NULL;
+    *ret_info = rc == 0 && S_ISDIR(walk->found.mode) ? &walk->found : nullptr;
     return rc == -ENOENT || rc == -ENOTDIR || rc == -EINVAL ? 0 : rc;
 }
 
@@ -457,8 +457,8 @@ static int take_deferred(struct key_walk *walk, struct key_entry *ret_entry)
     if (is_hidden(walk, level, name)) {
         return 0;
     }
-    rc = taken.info == NULL ? find_directory(walk, name, &taken.info) : 0;
-    if (taken.info == NULL || !set_key(walk, name, "/")) {
+    rc = taken.info == nullptr ? find_directory(walk, name, &taken.info) : 0;
+    if (taken.info == nullptr || !set_key(walk, name, "/")) {
         return rc;
     }
     if (strcmp(walk->key, walk->from) >= 0) {
@@ -467,7 +467,7 @@ static int take_deferred(struct key_walk *walk, struct key_entry *ret_entry)
     }
     level->n_entered++;
     rc = enter(walk, taken.info->ino);
-    return rc == 0 && ret_entry->key != NULL && taken.info->n_links == 0 &&
+    return rc == 0 && ret_entry->key != nullptr && taken.info->n_links == 0 &&
                    (!walk->config.is_shallow || leads_to_prefix(level))
                ? describe_entered(walk, ret_entry)
                : rc;
@@ -505,7 +505,7 @@ int key_walk_next(struct key_walk *walk, struct key_entry *ret_entry)
     int rc = 0;
 
     *ret_entry = (struct key_entry){ 0 };
-    while (rc == 0 && ret_entry->key == NULL && walk->level != NULL) {
+    while (rc == 0 && ret_entry->key == nullptr && walk->level != nullptr) {
         struct level *level = walk->level;
 
         if (is_deferred_due(level)) {

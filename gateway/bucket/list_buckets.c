@@ -37,7 +37,7 @@ static enum s3_error add_bucket(struct bucket_list *list, const char *name)
     region = location_region(request, bucket);
     if (!((list->lists_all && access_lists_bucket(request, bucket)) ||
           sharing_includes(request, bucket)) ||
-        (list->region != NULL && strcmp(list->region, region) != 0)) {
+        (list->region != nullptr && strcmp(list->region, region) != 0)) {
         return S3_OK;
     }
     if (list->n_left == 0) {
@@ -68,8 +68,8 @@ static enum s3_error add_buckets(struct bucket_list *list, const char *from)
         return rc == -ENOENT ? S3_OK : s3_fail_errno(request, rc);
     }
     dir_scan_seek(&scan, from);
-    while (error == S3_OK && list->next == NULL &&
-           (entry = dir_scan_next(&scan)) != NULL) {
+    while (error == S3_OK && list->next == nullptr &&
+           (entry = dir_scan_next(&scan)) != nullptr) {
         if (S_ISDIR(entry->info.mode) && xml_can_express(entry->name)) {
             error = add_bucket(list, entry->name);
         }

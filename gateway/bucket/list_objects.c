@@ -42,7 +42,7 @@ static void begin_result(struct xml_writer *xml,
     xml_begin(xml, request->arena, "ListBucketResult");
     xml_add(xml, "Name", request->bucket->name);
     page_add_query(xml, query, "MaxKeys");
-    xml_add_bool(xml, "IsTruncated", page->last != NULL);
+    xml_add_bool(xml, "IsTruncated", page->last != nullptr);
 }
 
 static void add_items(struct object_xml *out, const struct key_page *page)
@@ -69,7 +69,7 @@ static void add_items(struct object_xml *out, const struct key_page *page)
 static void add_v1_prefix(struct xml_writer *xml,
                           const struct page_query *query)
 {
-    if (strpbrk(query->prefix, "+%") == NULL &&
+    if (strpbrk(query->prefix, "+%") == nullptr &&
         xml_can_express(query->prefix)) {
         xml_add(xml, "Prefix", query->prefix);
     } else {
@@ -133,7 +133,7 @@ enum s3_error handle_list_objects_v2(struct s3_request *request)
     if (error != S3_OK) {
         return error;
     }
-    if (query.from[0] == '\0' && start != NULL) {
+    if (query.from[0] == '\0' && start != nullptr) {
         query.from = page_after_marker(request->arena, &query.page, start);
     }
     rc = key_page_read(request->arena, &query, &page);

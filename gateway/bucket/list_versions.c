@@ -39,7 +39,7 @@ static const struct key_item *peek_current(const struct merge *merge)
 {
     return merge->current_index < merge->currents.n_items
                ? &merge->currents.items[merge->current_index]
-               : NULL;
+               : nullptr;
 }
 
 static int read_currents(struct merge *merge, const char *from)
@@ -86,12 +86,12 @@ static int start_after_version(struct merge *merge,
     }
     first = peek_current(merge);
     merge->key = key;
-    if (first != NULL && strcmp(first->key, key) == 0) {
+    if (first != nullptr && strcmp(first->key, key) == 0) {
         merge->current = &first->object;
     }
     rc = history_seek_after(merge->history, key, version_id, merge->current,
                             &is_current_after);
-    if (rc == 0 && merge->current != NULL && !is_current_after) {
+    if (rc == 0 && merge->current != nullptr && !is_current_after) {
         merge->current_index++;
     }
     return rc;
@@ -102,7 +102,8 @@ static int skip_history(struct merge *merge, const char *prefix)
 {
     size_t size = strlen(prefix);
 
-    if (merge->entry == NULL || strncmp(merge->entry->key, prefix, size) != 0) {
+    if (merge->entry == nullptr ||
+        strncmp(merge->entry->key, prefix, size) != 0) {
         return 0;
     }
     history_seek(merge->history,
@@ -150,7 +151,7 @@ static int take_entry(struct merge *merge)
     }
     if (is_first) {
         merge->key = arena_strdup(arena, entry->key);
-        merge->current = NULL;
+        merge->current = nullptr;
     }
     if (!history_is_hidden(entry, merge->current)) {
         merge->versions[merge->n_versions++] = (struct version){
@@ -166,8 +167,8 @@ static bool has_entry(const struct merge *merge)
 {
     const char *last = merge->currents.last;
 
-    return merge->entry != NULL &&
-           (last == NULL || strcmp(merge->entry->key, last) <= 0);
+    return merge->entry != nullptr &&
+           (last == nullptr || strcmp(merge->entry->key, last) <= 0);
 }
 
 static int fill(struct merge *merge)
@@ -177,10 +178,10 @@ static int fill(struct merge *merge)
     while (rc == 0 && merge->n_versions <= merge->query.n_items_max) {
         const struct key_item *current = peek_current(merge);
 
-        if (has_entry(merge) &&
-            (current == NULL || strcmp(merge->entry->key, current->key) < 0)) {
+        if (has_entry(merge) && (current == nullptr ||
+                                 strcmp(merge->entry->key, current->key) < 0)) {
             rc = take_entry(merge);
-        } else if (current != NULL) {
+        } else if (current != nullptr) {
             rc = take_current(merge);
         } else {
             break;
@@ -224,8 +225,8 @@ static void add_continuation(struct xml_writer *xml, struct merge *merge)
         merge->n_versions--;
         key = merge->versions[merge->n_versions - 1].item.key;
     }
-    xml_add_bool(xml, "IsTruncated", key != NULL);
-    if (key == NULL) {
+    xml_add_bool(xml, "IsTruncated", key != nullptr);
+    if (key == nullptr) {
         return;
     }
     if (merge->n_versions > 0) {

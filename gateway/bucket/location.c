@@ -37,7 +37,7 @@ static enum s3_error parse_element(struct s3_request *request,
         error = tags_parse_set(request, node, TAGS_PER_BUCKET_MAX, &tags);
         settings->tags = tags.pairs;
         settings->n_tags = tags.n_pairs;
-    } else if (node->children != NULL) {
+    } else if (node->children != nullptr) {
         error = s3_fail(request, S3_NOT_IMPLEMENTED,
                         "CreateBucket does not support the element %s.",
                         node->name);
@@ -62,7 +62,7 @@ enum s3_error location_read(struct s3_request *request,
     if (error != S3_OK) {
         return error;
     }
-    for (const struct xml_node *node = root->children; node != NULL;
+    for (const struct xml_node *node = root->children; node != nullptr;
          node = node->next) {
         error = parse_element(request, node, settings);
         if (error != S3_OK) {

@@ -16,7 +16,7 @@ static void add_checksum(struct xml_writer *xml,
 
 static void add_owner(struct object_xml *out, uint64_t owner)
 {
-    if (out->owner_name == NULL || out->owner != owner) {
+    if (out->owner_name == nullptr || out->owner != owner) {
         out->owner = owner;
         out->owner_name = access_owner_name(out->request, owner);
     }

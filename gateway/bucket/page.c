@@ -13,7 +13,7 @@ const char *page_param(const struct s3_request *request, const char *name)
 {
     const char *value = s3_param(request, name);
 
-    return value != NULL ? value : "";
+    return value != nullptr ? value : "";
 }
 
 enum s3_error page_parse_limit(struct s3_request *request,
@@ -82,7 +82,8 @@ size_t page_common_size(const struct page_query *query, const char *key)
         return 0;
     }
     found = strstr(key + strlen(query->prefix), query->delimiter);
-    return found != NULL ? (size_t)(found - key) + strlen(query->delimiter) : 0;
+    return found != nullptr ? (size_t)(found - key) + strlen(query->delimiter)
+                            : 0;
 }
 
 const char *page_after_key(struct arena *arena, const char *key)
@@ -114,7 +115,7 @@ void page_add_key(struct xml_writer *xml,
                   const char *name,
                   const char *key)
 {
-    if (key != NULL && query->is_url_encoded) {
+    if (key != nullptr && query->is_url_encoded) {
         key = url_encode_path(xml->text.arena, key);
     }
     xml_add(xml, name, key);
@@ -124,7 +125,7 @@ void page_add_token(struct xml_writer *xml, const char *name, const char *from)
 {
     char *token;
 
-    if (from == NULL) {
+    if (from == nullptr) {
         return;
     }
     token = arena_alloc(xml->text.arena, ENCODING_HEX_SIZE(strlen(from)));

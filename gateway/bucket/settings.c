@@ -72,11 +72,11 @@ static enum s3_error parse_versioning(struct s3_request *request,
     const char *status = xml_child_text(root, "Status");
     const char *mfa_delete = xml_child_text(root, "MfaDelete");
 
-    if (mfa_delete != NULL && strcmp(mfa_delete, "Disabled") != 0) {
+    if (mfa_delete != nullptr && strcmp(mfa_delete, "Disabled") != 0) {
         return s3_fail(request, S3_NOT_IMPLEMENTED,
                        "MFA delete is not supported.");
     }
-    if (status == NULL) {
+    if (status == nullptr) {
         return s3_fail(request, S3_ILLEGAL_VERSIONING_CONFIGURATION,
                        "The Status is missing.");
     }
@@ -98,7 +98,7 @@ static enum s3_error set_versioning(struct s3_request *request,
 {
     const Gabion__S3__Bucket__Versioning *state = context;
 
-    if (bucket->settings->object_lock != NULL &&
+    if (bucket->settings->object_lock != nullptr &&
         *state != GABION__S3__BUCKET__VERSIONING__ENABLED) {
         return s3_fail(request, S3_INVALID_BUCKET_STATE,
                        "A bucket with object lock cannot suspend versioning.");

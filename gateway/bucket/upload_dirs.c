@@ -37,7 +37,7 @@ int upload_dirs_remove(struct client *client, struct fs_name name, uint64_t ino)
             return rc == -ENOENT ? 0 : rc;
         }
         if (is_end) {
-            rc = fs_whole_rmdir(client, name, NULL);
+            rc = fs_whole_rmdir(client, name, nullptr);
             if (rc != -ENOTEMPTY) {
                 return rc == -ENOENT ? 0 : rc;
             }

@@ -33,12 +33,12 @@ static void set_cause(struct object_event *event,
                       const struct object *object,
                       const Gabion__S3__Object *record)
 {
-    if (record == NULL || !object->claim.is_intact ||
+    if (record == nullptr || !object->claim.is_intact ||
         record->original_ino != 0 ||
         record->key_hash != key_hash(subscribers_key(event->path))) {
         return;
     }
-    if (record->cause != NULL &&
+    if (record->cause != nullptr &&
         record->cause->type < GABION__S3__EVENT_TYPE__DELETE) {
         event->cause = record->cause;
         event->type = record->cause->type;
@@ -60,7 +60,7 @@ int announce_object(struct delivery *delivery,
     struct object object;
     int rc;
 
-    if (bucket == NULL ||
+    if (bucket == nullptr ||
         object_describe(info, &object) !=
             (key_is_folder(path) ? OBJECT_FOLDER : OBJECT_FILE)) {
         return 0;
@@ -73,7 +73,7 @@ int announce_object(struct delivery *delivery,
     }
     event.size = object.size;
     event.etag = object.etag;
-    event.version_id = object.version != 0 ? object.version_id : NULL;
+    event.version_id = object.version != 0 ? object.version_id : nullptr;
     if (annotation_decode(&arena, info->annotation, &annotation) == 0) {
         set_cause(&event, &object, annotation->object);
     }
@@ -88,14 +88,14 @@ int announce_when_closed(struct delivery *delivery,
 {
     Gabion__S3__OpenChange open = GABION__S3__OPEN_CHANGE__INIT;
 
-    assert(delivery->change != NULL);
+    assert(delivery->change != nullptr);
     open.kind = OPEN_WRITE;
     open.path = wire_text(path);
     open.ino = ino;
     open.time_ns = delivery->change->time_ns;
     open.is_of_command =
         delivery->change->is_of_command && delivery->change->ino == ino;
-    return delivery_find_key(delivery, path) != NULL
+    return delivery_find_key(delivery, path) != nullptr
                ? open_changes_add(&delivery->open, &open)
                : 0;
 }
@@ -111,7 +111,7 @@ int announce_deletion(struct delivery *delivery, const char *path)
 bool announce_awaits_close(const struct delivery *delivery, uint64_t ino)
 {
     return feed_is_open(delivery->feed, ino) ||
-           open_changes_find_write(&delivery->open, ino) != NULL;
+           open_changes_find_write(&delivery->open, ino) != nullptr;
 }
 
 static int visit(struct scan *scan, const char *key, const struct fs_info *info)
@@ -162,7 +162,7 @@ static int run_scan(struct scan *scan)
         .hidden = STORE_RESERVED_NAME,
         .n_wanted = FS_LIST_LIMIT_MAX,
     };
-    struct key_walk *walk = NULL;
+    struct key_walk *walk = nullptr;
     struct key_entry entry;
     int rc = visit_directory(scan, "", scan->directory);
 
@@ -170,7 +170,7 @@ static int run_scan(struct scan *scan)
         rc = key_walk_new(&config, &walk);
     }
     while (rc == 0 && (rc = key_walk_next(walk, &entry)) == 0 &&
-           entry.key != NULL) {
+           entry.key != nullptr) {
         rc = S_ISDIR(entry.info->mode)
                  ? visit_directory(scan, entry.key, entry.info->ino)
                  : visit(scan, entry.key, entry.info);
@@ -185,7 +185,7 @@ static int scan_bucket(struct delivery *delivery, const char *name)
         subscribers_find(&delivery->subscribers, name);
     struct scan scan = { .delivery = delivery, .bucket = name };
 
-    if (found == NULL || delivery_find_bucket(delivery, name) == NULL) {
+    if (found == nullptr || delivery_find_bucket(delivery, name) == nullptr) {
         return 0;
     }
     scan.directory = found->bucket.info.ino;

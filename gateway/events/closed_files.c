@@ -99,7 +99,7 @@ static int add(struct closed_files *files,
 
 static bool is_key(const char *key)
 {
-    return strlen(key) <= S3_KEY_SIZE_MAX && key_defect(key) == NULL &&
+    return strlen(key) <= S3_KEY_SIZE_MAX && key_defect(key) == nullptr &&
            !temporary_name_is_in(key);
 }
 
@@ -135,12 +135,12 @@ int closed_files_scan(struct closed_files *files,
                                             .prefix = "",
                                             .hidden = STORE_RESERVED_NAME,
                                             .n_wanted = FS_LIST_LIMIT_MAX };
-    struct key_walk *walk = NULL;
+    struct key_walk *walk = nullptr;
     struct key_entry entry;
     int rc = key_walk_new(&config, &walk);
 
     while (rc == 0 && (rc = key_walk_next(walk, &entry)) == 0 &&
-           entry.key != NULL) {
+           entry.key != nullptr) {
         const struct fs_info *info = entry.info;
         struct arena arena = { 0 };
         const char *file = arena_printf(&arena, "%s/%s", path, entry.key);
@@ -167,7 +167,7 @@ static int on_history_entry(struct closed_files *files,
     const char *path = event->at.path;
     const char *entry = key_of(path) + strlen(HISTORY_KEY);
     char key[S3_KEY_SIZE_MAX + 1];
-    const struct open_change *replaced = NULL;
+    const struct open_change *replaced = nullptr;
     struct arena arena = { 0 };
     uint64_t position;
 
@@ -180,7 +180,7 @@ static int on_history_entry(struct closed_files *files,
             0);
     }
     arena_close(&arena);
-    return replaced != NULL && event->kind == FEED_CREATE
+    return replaced != nullptr && event->kind == FEED_CREATE
                ? add(files, path, event->ino,
                      replaced->stored->old_path.len > 0 ? ARRIVAL_RENAMED
                                                         : ARRIVAL_CLOSED)
@@ -210,7 +210,7 @@ static int on_file(struct closed_files *files, const struct feed_event *event)
         return add(files, path, event->ino,
                    is_renamed ? ARRIVAL_RENAMED : ARRIVAL_CLOSED);
     }
-    if (waiting != NULL) {
+    if (waiting != nullptr) {
         open_changes_renew(&files->waiting, waiting);
         return 0;
     }
@@ -285,7 +285,7 @@ static int on_event(void *context, const struct feed_event *event)
 int closed_files_read(struct closed_files *files, int64_t deadline_ms)
 {
     const struct open_change *oldest = TAILQ_FIRST(&files->waiting.by_age);
-    bool is_due = oldest != NULL &&
+    bool is_due = oldest != nullptr &&
                   oldest->added_ms + SETTLE_MS + BATCH_MS < clock_mono_ms() &&
                   feed_has_reached(files->feed, oldest->added_ms + SETTLE_MS);
 
@@ -411,7 +411,8 @@ int closed_files_lock_due(struct closed_files *files)
     struct open_change *oldest;
     int rc = 0;
 
-    while (rc == 0 && (oldest = TAILQ_FIRST(&files->waiting.by_age)) != NULL &&
+    while (rc == 0 &&
+           (oldest = TAILQ_FIRST(&files->waiting.by_age)) != nullptr &&
            oldest->added_ms + SETTLE_MS <= began_ms &&
            feed_has_reached(files->feed, oldest->added_ms + SETTLE_MS) &&
            clock_mono_ms() < began_ms + BATCH_MS) {
@@ -465,7 +466,7 @@ int closed_files_init(struct closed_files *files,
     }
     if (rc == -EINVAL) { /* the progress was copied from another cluster */
         files->has_gap = true;
-        config.cursor = NULL;
+        config.cursor = nullptr;
         rc = fs_open_feed(store->client, &config, &files->feed, &msg);
     }
     return rc;

@@ -28,7 +28,7 @@ enum s3_error handle_get_bucket_notification(struct s3_request *request)
     struct xml_writer xml;
 
     xml_begin(&xml, request->arena, DOCUMENT);
-    if (notification != NULL) {
+    if (notification != nullptr) {
         event_rules_write(&xml, notification);
     }
     return s3_reply_xml(request, &xml);
@@ -41,7 +41,7 @@ static enum s3_error check_webhooks(struct s3_request *request,
         const char *name = wanted->rules[i]->webhook;
         const struct webhook *webhook = notifier_find(request->notifier, name);
 
-        if (webhook == NULL ||
+        if (webhook == nullptr ||
             !webhook_admits(webhook, request->bucket->name)) {
             return s3_fail(request, S3_INVALID_ARGUMENT,
                            "The gateway has no webhook '%s' for this bucket. "
@@ -62,7 +62,7 @@ static enum s3_error find_starts(struct s3_request *request,
     for (size_t i = 0; rc == 0 && i < wanted->n_rules; i++) {
         const char *name = wanted->rules[i]->webhook;
 
-        if (event_rules_find_start(wanted, name) == NULL) {
+        if (event_rules_find_start(wanted, name) == nullptr) {
             rc = progress_find_start(request->arena, request->store,
                                      notifier_find(request->notifier, name),
                                      &wanted->starts[wanted->n_starts++]);
@@ -78,7 +78,7 @@ static enum s3_error store_former_rules(struct s3_request *request,
     const Gabion__S3__Notification *old = bucket->settings->notification;
     int rc = 0;
 
-    for (size_t i = 0; rc == 0 && old != NULL && i < old->n_starts; i++) {
+    for (size_t i = 0; rc == 0 && old != nullptr && i < old->n_starts; i++) {
         rc =
             former_rules_store(request->store, old->starts[i]->webhook, bucket);
     }
@@ -92,7 +92,8 @@ static int keep_rules(const struct s3_request *request,
 {
     int rc = 0;
 
-    for (size_t i = 0; rc == 0 && rules != NULL && i < rules->n_starts; i++) {
+    for (size_t i = 0; rc == 0 && rules != nullptr && i < rules->n_starts;
+         i++) {
         rc = former_rules_keep(request->store, rules->starts[i]->webhook,
                                request->bucket->name);
     }
@@ -125,12 +126,12 @@ static enum s3_error set_rules(struct s3_request *request,
         Gabion__S3__NotificationStart *earlier =
             event_rules_find_start(old, now->webhook);
 
-        stored->starts[i] = earlier != NULL ? earlier : now;
+        stored->starts[i] = earlier != nullptr ? earlier : now;
     }
-    if (old != NULL) {
+    if (old != nullptr) {
         replacement->old = *old;
     }
-    bucket->settings->notification = stored->n_rules > 0 ? stored : NULL;
+    bucket->settings->notification = stored->n_rules > 0 ? stored : nullptr;
     return error;
 }
 
@@ -147,8 +148,8 @@ static enum s3_error note_rules(struct s3_request *request,
     for (size_t i = 0; rc == 0 && i < replacement->old.n_starts; i++) {
         const char *name = replacement->old.starts[i]->webhook;
 
-        if (event_rules_find_start(wanted, name) == NULL) {
-            rc = progress_note_rules(request->store, name, NULL, false);
+        if (event_rules_find_start(wanted, name) == nullptr) {
+            rc = progress_note_rules(request->store, name, nullptr, false);
         }
     }
     if (rc == 0) {
@@ -164,7 +165,7 @@ static enum s3_error note_rules(struct s3_request *request,
 static enum s3_error replace_rules(struct s3_request *request,
                                    struct replacement *replacement)
 {
-    struct fs_mutex *mutex = NULL;
+    struct fs_mutex *mutex = nullptr;
     enum s3_error error;
     int rc =
         replacement->wanted.n_rules > 0

@@ -66,7 +66,7 @@ static int describe_file(const struct courier *courier,
         rc = object->has_md5 ? screen(courier, arena, message, object) : 0;
         event->size = object->size;
         event->etag = object->etag;
-        event->version_id = object->version != 0 ? object->version_id : NULL;
+        event->version_id = object->version != 0 ? object->version_id : nullptr;
         message->event = event;
     }
     fs_info_clear(&info);
@@ -94,7 +94,7 @@ static int next_message(struct courier *courier,
         *ret_message = (struct message){ .time_ns = now_ns };
         return 0;
     }
-    return rc == 0 && ret_message->event != NULL &&
+    return rc == 0 && ret_message->event != nullptr &&
                    ret_message->event->file != 0
                ? describe_file(courier, arena, ret_message)
                : rc;
@@ -105,10 +105,10 @@ static const char *describe_for_log(struct arena *arena,
 {
     const struct object_event *event = message->event;
 
-    return event != NULL ? arena_printf(arena, "event=%s object=%s",
-                                        event_rules_type_name(event->type),
-                                        url_encode_path(arena, event->path))
-                         : "event=" MESSAGE_GAP;
+    return event != nullptr ? arena_printf(arena, "event=%s object=%s",
+                                           event_rules_type_name(event->type),
+                                           url_encode_path(arena, event->path))
+                            : "event=" MESSAGE_GAP;
 }
 
 /* Make one attempt. Errors: -ENODATA the queue is empty; any other: try again
@@ -128,8 +128,8 @@ static int send_next(struct courier *courier, struct arena *arena)
         const char *json = message_format(arena, &message);
 
         subject = describe_for_log(arena, &message);
-        rc = json != NULL ? webhook_client_post(courier->client, json, &msg)
-                          : -EIO;
+        rc = json != nullptr ? webhook_client_post(courier->client, json, &msg)
+                             : -EIO;
     } else {
         errmsg_set(&msg, "cannot read the queue or the object: %s",
                    err_text(rc));

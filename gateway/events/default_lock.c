@@ -99,7 +99,7 @@ enum s3_error handle_put_object_lock_with_mounts(struct s3_request *request)
 {
     enum s3_error error =
         put_object_lock_configuration(request, default_lock_mark);
-    struct bucket *bucket = NULL;
+    struct bucket *bucket = nullptr;
 
     if (error == S3_OK) {
         error = bucket_load(request, request->bucket->name, &bucket);
@@ -120,12 +120,12 @@ static int search(struct default_lock *lock, struct turn *turn, bool *ret_has)
 
     *ret_has = false;
     lock->next_search_ms = clock_mono_ms() + SEARCH_MS;
-    while (rc == 0 && (turn != NULL || !*ret_has) &&
-           (entry = dir_scan_next(&scan)) != NULL) {
+    while (rc == 0 && (turn != nullptr || !*ret_has) &&
+           (entry = dir_scan_next(&scan)) != nullptr) {
         bool has = false;
 
         rc = closed_files_covers(lock->store, entry->name, &has);
-        if (has && turn != NULL) {
+        if (has && turn != nullptr) {
             rc = closed_files_scan(&turn->files, entry->name, entry->info.ino,
                                    turn->complete_ns);
         }
@@ -146,7 +146,7 @@ static int save(struct turn *turn, struct arena *arena, struct progress *loaded)
         return 0;
     }
     stored->cursor = feed_cursor(files->feed);
-    if (stored->cursor == NULL) {
+    if (stored->cursor == nullptr) {
         return -ENOMEM;
     }
     arena_defer(arena, free, stored->cursor);
@@ -166,7 +166,7 @@ static int catch_up(struct turn *turn, struct progress *loaded)
     bool has_gap = turn->files.has_gap;
     bool is_needed = true;
     int rc = has_gap || clock_mono_ms() >= lock->next_search_ms
-                 ? search(lock, has_gap ? turn : NULL, &is_needed)
+                 ? search(lock, has_gap ? turn : nullptr, &is_needed)
                  : 0;
 
     if (rc == 0 && !is_needed) {
@@ -237,7 +237,7 @@ static int follow(struct default_lock *lock, struct arena *arena)
 
 static int find_work(struct default_lock *lock, struct arena *arena)
 {
-    struct fs_mutex *mutex = NULL;
+    struct fs_mutex *mutex = nullptr;
     struct progress progress;
     bool is_needed = false;
     uint64_t root;
@@ -255,7 +255,7 @@ static int find_work(struct default_lock *lock, struct arena *arena)
         return rc == -EBUSY ? 0 : rc;
     }
     if ((rc == 0 || rc == -ENOENT) && clock_mono_ms() >= lock->next_search_ms) {
-        rc = search(lock, NULL, &is_needed);
+        rc = search(lock, nullptr, &is_needed);
     }
     return rc == 0 && is_needed ? begin(lock->store) : rc;
 }
@@ -284,7 +284,7 @@ int default_lock_start(struct store *store,
     struct default_lock *lock = calloc(1, sizeof *lock);
     int rc;
 
-    if (lock == NULL) {
+    if (lock == nullptr) {
         return -ENOMEM;
     }
     lock->store = store;
@@ -300,7 +300,7 @@ int default_lock_start(struct store *store,
 
 void default_lock_stop(struct default_lock *lock)
 {
-    if (lock != NULL) {
+    if (lock != nullptr) {
         worker_stop(&lock->worker);
         free(lock);
     }

@@ -65,7 +65,7 @@ static int open_feed(struct delivery *delivery, const char *cursor)
     }
     if (rc == -EINVAL) { /* the progress was copied from another cluster */
         delivery_note_gap(delivery, DELIVERY_FEED_GAP);
-        config.cursor = NULL;
+        config.cursor = nullptr;
         rc = fs_open_feed(store->client, &config, &delivery->feed, &msg);
     }
     return rc;
@@ -243,13 +243,13 @@ int delivery_save(struct delivery *delivery)
     char *cursor;
     int rc;
 
-    assert(delivery->change == NULL); /* its events may be incomplete */
+    assert(delivery->change == nullptr); /* its events may be incomplete */
     delivery->is_saved = false;
     if (delivery->open.size > DELIVERY_SAVED_OPEN_MAX) {
         return 0;
     }
     cursor = feed_cursor(delivery->feed);
-    rc = cursor != NULL ? FS_CONDITION_FAILED : -ENOMEM;
+    rc = cursor != nullptr ? FS_CONDITION_FAILED : -ENOMEM;
     for (unsigned i = 0; i < STORE_ATTEMPTS_MAX && store_is_conflict(rc); i++) {
         rc = try_save(delivery, cursor);
     }
@@ -321,17 +321,17 @@ const struct bucket *delivery_find_bucket(const struct delivery *delivery,
     const struct subscriber *found =
         subscribers_find(&delivery->subscribers, path);
 
-    assert(delivery->change == NULL || delivery->change->kind != FEED_GAP);
-    if (delivery->change != NULL) {
+    assert(delivery->change == nullptr || delivery->change->kind != FEED_GAP);
+    if (delivery->change != nullptr) {
         found = former_rules_choose(&delivery->former, delivery->feed,
                                     delivery->change, path, found);
     }
-    if (found == NULL ||
+    if (found == nullptr ||
         store_is_mirrored(delivery->courier->store, found->bucket.info.ino) ||
-        (delivery->change != NULL &&
+        (delivery->change != nullptr &&
          feed_is_before(delivery->feed, delivery->change,
                         found->start->cursor))) {
-        return NULL;
+        return nullptr;
     }
     return &found->bucket;
 }
@@ -353,7 +353,7 @@ static const Gabion__S3__NotificationRule *next_rule(
             return rule;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 const struct bucket *delivery_find_key(const struct delivery *delivery,
@@ -363,11 +363,11 @@ const struct bucket *delivery_find_key(const struct delivery *delivery,
     const char *key = subscribers_key(path);
     size_t index = 0;
 
-    return bucket != NULL && strlen(key) <= S3_KEY_SIZE_MAX &&
-                   key_defect(key) == NULL &&
-                   next_rule(delivery, bucket, key, &index) != NULL
+    return bucket != nullptr && strlen(key) <= S3_KEY_SIZE_MAX &&
+                   key_defect(key) == nullptr &&
+                   next_rule(delivery, bucket, key, &index) != nullptr
                ? bucket
-               : NULL;
+               : nullptr;
 }
 
 /* ---------------------------------------------------------------- messages */
@@ -378,11 +378,11 @@ static struct message new_message(struct delivery *delivery)
 {
     const struct feed_event *change = delivery->change;
     int64_t now_ns = clock_real_ns();
-    int64_t time_ns = change != NULL ? MIN(change->time_ns, now_ns) : now_ns;
+    int64_t time_ns = change != nullptr ? MIN(change->time_ns, now_ns) : now_ns;
 
     delivery->sequencer =
         MAX(delivery->sequencer + 1, (uint64_t)MAX(time_ns, 0));
-    return (struct message){ .host = change != NULL ? change->host : "",
+    return (struct message){ .host = change != nullptr ? change->host : "",
                              .time_ns = time_ns,
                              .sequencer = delivery->sequencer };
 }
@@ -403,7 +403,7 @@ static int make_room(struct delivery *delivery)
     while (rc == 0 && queue_is_full(&delivery->courier->queue)) {
         rc = flush_queue(delivery->courier);
         if (rc == -ENOSPC) {
-            (void)poll(NULL, 0, SAVE_PERIOD_MS);
+            (void)poll(nullptr, 0, SAVE_PERIOD_MS);
             rc = delivery_check(delivery);
         }
     }
@@ -420,7 +420,7 @@ int delivery_send(struct delivery *delivery, const struct object_event *event)
     size_t index = 0;
     int rc = 0;
 
-    if (bucket == NULL) {
+    if (bucket == nullptr) {
         return 0;
     }
     message = new_message(delivery);
@@ -429,8 +429,8 @@ int delivery_send(struct delivery *delivery, const struct object_event *event)
     message.key = subscribers_key(event->path);
     message.owner = owner_name(&request, bucket, OWNER_OF_BUCKET);
     message.region = location_region(&request, bucket);
-    while (rc == 0 &&
-           (rule = next_rule(delivery, bucket, message.key, &index)) != NULL) {
+    while (rc == 0 && (rule = next_rule(delivery, bucket, message.key,
+                                        &index)) != nullptr) {
         message.rule_id = rule->id;
         if (event_rules_has_type(rule, event->type)) {
             rc = add_message(delivery, &message);

@@ -35,7 +35,7 @@ static const char *const event_names[] = {
         "s3:ObjectRemoved:DeleteMarkerCreated",
     "s3:ObjectCreated:*",
     "s3:ObjectRemoved:*",
-    NULL,
+    nullptr,
 };
 
 const char *event_rules_type_name(Gabion__S3__EventType type)
@@ -80,8 +80,8 @@ static enum s3_error parse_events(struct s3_request *request,
                        EVENTS_MAX);
     }
     rule->events = ARENA_NEW(request->arena, char *, n);
-    for (const struct xml_node *node = xml_child(parent, "Event"); node != NULL;
-         node = xml_next(node)) {
+    for (const struct xml_node *node = xml_child(parent, "Event");
+         node != nullptr; node = xml_next(node)) {
         if (!text_is_among(node->text, event_names)) {
             return s3_fail(request, S3_INVALID_ARGUMENT,
                            "The event '%.255s' is not supported. Use "
@@ -103,7 +103,7 @@ static const char *find_filter(const Gabion__S3__NotificationRule *rule,
             return rule->filters[i]->value;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static enum s3_error parse_filters(struct s3_request *request,
@@ -114,11 +114,11 @@ static enum s3_error parse_filters(struct s3_request *request,
         xml_child(xml_child(filter, "S3Key"), "FilterRule");
 
     rule->filters = ARENA_NEW(request->arena, Gabion__S3__Pair *, 2);
-    for (; node != NULL; node = xml_next(node)) {
+    for (; node != nullptr; node = xml_next(node)) {
         const char *name = xml_child_text(node, "Name");
         const char *value = xml_child_text(node, "Value");
 
-        if (name == NULL || value == NULL) {
+        if (name == nullptr || value == nullptr) {
             return s3_fail(request, S3_MALFORMED_XML,
                            "A FilterRule needs a Name and a Value.");
         }
@@ -129,7 +129,7 @@ static enum s3_error parse_filters(struct s3_request *request,
                            "not '%.255s'.",
                            name);
         }
-        if (find_filter(rule, name) != NULL ||
+        if (find_filter(rule, name) != nullptr ||
             strlen(value) > S3_KEY_SIZE_MAX) {
             return s3_fail(request, S3_INVALID_ARGUMENT,
                            "A Filter can have one %s, of at most %u bytes.",
@@ -146,7 +146,7 @@ static enum s3_error parse_id(struct s3_request *request,
                               const Gabion__S3__Notification *earlier,
                               Gabion__S3__NotificationRule *rule)
 {
-    rule->id = id != NULL && id[0] != '\0'
+    rule->id = id != nullptr && id[0] != '\0'
                    ? arena_strdup(request->arena, id)
                    : arena_printf(request->arena, "%s-%zu", request->id,
                                   earlier->n_rules + 1);
@@ -178,7 +178,7 @@ static enum s3_error add_rule(struct s3_request *request,
                        "A bucket can have at most %u notification rules.",
                        RULES_MAX);
     }
-    if (arn == NULL) {
+    if (arn == nullptr) {
         return s3_fail(request, S3_MALFORMED_XML, "%s needs a %s.", node->name,
                        forms[form].arn_element);
     }
@@ -205,7 +205,7 @@ enum s3_error event_rules_parse(struct s3_request *request,
 {
     enum s3_error error = S3_OK;
 
-    if (xml_child(root, "EventBridgeConfiguration") != NULL) {
+    if (xml_child(root, "EventBridgeConfiguration") != nullptr) {
         return s3_fail(request, S3_NOT_IMPLEMENTED,
                        "EventBridge is not supported.");
     }
@@ -214,7 +214,7 @@ enum s3_error event_rules_parse(struct s3_request *request,
         ARENA_NEW(request->arena, Gabion__S3__NotificationRule *, RULES_MAX);
     for (uint32_t form = 0; form < COUNT(forms); form++) {
         for (const struct xml_node *node = xml_child(root, forms[form].element);
-             node != NULL && error == S3_OK; node = xml_next(node)) {
+             node != nullptr && error == S3_OK; node = xml_next(node)) {
             error = add_rule(request, node, form, notification);
         }
     }
@@ -283,12 +283,12 @@ static bool passes(const char *key,
                    const char *filter)
 {
     struct arena arena = { 0 };
-    bool is_match = filter == NULL || has(key, filter);
+    bool is_match = filter == nullptr || has(key, filter);
 
-    if (!is_match && strpbrk(filter, "%+") != NULL) {
+    if (!is_match && strpbrk(filter, "%+") != nullptr) {
         const char *decoded = url_decode_query(&arena, filter, strlen(filter));
 
-        is_match = decoded != NULL && has(key, decoded);
+        is_match = decoded != nullptr && has(key, decoded);
     }
     arena_close(&arena);
     return is_match;
@@ -305,11 +305,11 @@ Gabion__S3__NotificationStart *event_rules_find_start(
     const Gabion__S3__Notification *notification,
     const char *webhook)
 {
-    for (size_t i = 0; notification != NULL && i < notification->n_starts;
+    for (size_t i = 0; notification != nullptr && i < notification->n_starts;
          i++) {
         if (strcmp(notification->starts[i]->webhook, webhook) == 0) {
             return notification->starts[i];
         }
     }
-    return NULL;
+    return nullptr;
 }

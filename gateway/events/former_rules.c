@@ -35,7 +35,7 @@ static struct fs_properties describe_copy(struct arena *arena,
     Gabion__S3__Progress *end = ARENA_NEW(arena, Gabion__S3__Progress, 1);
 
     gabion__s3__progress__init(end);
-    end->cursor = cursor != NULL ? cursor : end->cursor;
+    end->cursor = cursor != nullptr ? cursor : end->cursor;
     end->generation = generation;
     annotation->progress = end;
     annotation->bucket = annotation_new_bucket(arena);
@@ -71,10 +71,10 @@ static int make_copy(struct arena *arena,
 {
     const struct fs_properties properties =
         describe_copy(arena, bucket, progress->stored->generation, cursor);
-    const struct fs_name name = name_copy(arena, progress, bucket,
-                                          cursor != NULL ? clock_mono_ns() : 0);
+    const struct fs_name name = name_copy(
+        arena, progress, bucket, cursor != nullptr ? clock_mono_ns() : 0);
 
-    return fs_whole_mkdir(store->client, name, &properties, NULL, NULL);
+    return fs_whole_mkdir(store->client, name, &properties, nullptr, nullptr);
 }
 
 /* Return the result of storing a copy, without the errors that are tolerated.
@@ -103,7 +103,7 @@ int former_rules_store(const struct store *store,
         rc = make_copy(&arena, store, bucket, &progress, now->cursor);
     }
     if (rc == 0) {
-        rc = progress_note_rules(store, webhook, NULL, false);
+        rc = progress_note_rules(store, webhook, nullptr, false);
     }
     arena_close(&arena);
     return conclude(rc);
@@ -130,10 +130,11 @@ static bool is_up_to_date(struct arena *arena,
     Gabion__S3__Annotation *old;
     struct fs_properties wanted;
 
-    if (annotation_decode(arena, spare, &old) != 0 || old->progress == NULL) {
+    if (annotation_decode(arena, spare, &old) != 0 ||
+        old->progress == nullptr) {
         return false;
     }
-    wanted = describe_copy(arena, bucket, old->progress->generation, NULL);
+    wanted = describe_copy(arena, bucket, old->progress->generation, nullptr);
     return wanted.annotation.size == spare.size &&
            memcmp(wanted.annotation.data, spare.data, spare.size) == 0;
 }
@@ -166,21 +167,21 @@ static int try_keep(struct arena *arena,
         return rc;
     }
     if (annotation_decode(arena, bucket.info.annotation, &annotation) != 0 ||
-        annotation->bucket == NULL ||
+        annotation->bucket == nullptr ||
         event_rules_find_start(annotation->bucket->notification, webhook) ==
-            NULL) {
+            nullptr) {
         return spare.ino != 0 ? fs_whole_rmdir(store->client, name, &spare) : 0;
     }
     bucket.settings = annotation->bucket;
     if (spare.ino == 0) {
-        return make_copy(arena, store, &bucket, &progress, NULL);
+        return make_copy(arena, store, &bucket, &progress, nullptr);
     }
     if (is_up_to_date(arena, spare.annotation, &bucket)) {
         return 0;
     }
     change.expected = spare.annotation;
     change.properties =
-        describe_copy(arena, &bucket, progress.stored->generation, NULL);
+        describe_copy(arena, &bucket, progress.stored->generation, nullptr);
     return fs_whole_annotate(store->client, spare.ino, &change);
 }
 
@@ -263,27 +264,27 @@ static int add(struct former_rules *set, const struct fs_list_entry *entry)
         }
     }
     copy = calloc(1, sizeof *copy);
-    if (copy == NULL) {
+    if (copy == nullptr) {
         return -ENOMEM;
     }
     rules = &copy->rules;
     hash_table_insert(&set->table, &rules->link, hash);
     copy->entry_name = arena_strdup(&rules->arena, entry->name);
     copy->is_void =
-        key_defect(name) != NULL || !webhook_admits(set->webhook, name);
+        key_defect(name) != nullptr || !webhook_admits(set->webhook, name);
     rules->bucket.name = copy->entry_name + PREFIX_LENGTH;
     rules->bucket.info = entry->info;
-    rules->bucket.info.ino = strtoull(entry->name, NULL, 16);
+    rules->bucket.info.ino = strtoull(entry->name, nullptr, 16);
     rules->bucket.info.annotation = (struct fs_annotation){ 0 };
     if (annotation_decode(&rules->arena, entry->info.annotation, &annotation) ==
             0 &&
-        annotation->bucket != NULL && annotation->progress != NULL) {
+        annotation->bucket != nullptr && annotation->progress != nullptr) {
         copy->end = annotation->progress;
         rules->bucket.settings = annotation->bucket;
         rules->start = event_rules_find_start(annotation->bucket->notification,
                                               set->webhook->name);
     }
-    if (rules->start == NULL) {
+    if (rules->start == nullptr) {
         drop(set, copy);
         return 0;
     }
@@ -298,7 +299,7 @@ int former_rules_load(struct former_rules *set)
     const struct fs_list_entry *entry;
     int rc = 0;
 
-    while (rc == 0 && (entry = dir_scan_next(&scan)) != NULL) {
+    while (rc == 0 && (entry = dir_scan_next(&scan)) != nullptr) {
         rc = strlen(entry->name) > PREFIX_LENGTH ? add(set, entry) : 0;
     }
     return dir_scan_close(&scan, rc);
@@ -367,7 +368,7 @@ void former_rules_prune(struct former_rules *set, const struct feed *feed)
         struct copy *copy = copy_of(link);
         const struct fs_name name = { set->directory, copy->entry_name };
         int rc = has_ended(copy, feed)
-                     ? fs_whole_rmdir(set->store->client, name, NULL)
+                     ? fs_whole_rmdir(set->store->client, name, nullptr)
                      : -EBUSY;
 
         /* The bucket may have returned, and then needs its spare copy. */

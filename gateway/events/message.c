@@ -48,8 +48,8 @@ static json_t *pack_object(struct arena *arena, const struct message *message)
 
     return json_pack("{ss so* ss* ss* ss}",
         "key", encode_key(arena, message->key),
-        "size", is_created ? json_integer((json_int_t)event->size) : NULL,
-        "eTag", event->etag != NULL ? text_trim(arena, event->etag, "\"") : NULL,
+        "size", is_created ? json_integer((json_int_t)event->size) : nullptr,
+        "eTag", event->etag != nullptr ? text_trim(arena, event->etag, "\"") : nullptr,
         "versionId", event->version_id,
         "sequencer", arena_printf(arena, "%016" PRIX64, message->sequencer));
 }
@@ -95,14 +95,14 @@ const char *message_format(struct arena *arena, const struct message *message)
     char *text;
 
     gabion__s3__cause__init(&unknown);
-    if (event == NULL) { /* a loop over the records does not fail for this */
+    if (event == nullptr) { /* a loop over the records does not fail for this */
         root = json_pack("{s[] ss ss}", "Records", "Event", MESSAGE_GAP, "Time",
                          format_time(arena, message->time_ns));
     } else {
         root = json_pack(
             "{s[o]}", "Records",
             pack_record(arena, message,
-                        event->cause != NULL ? event->cause : &unknown));
+                        event->cause != nullptr ? event->cause : &unknown));
     }
     text = json_dumps(root, JSON_COMPACT);
     json_decref(root);
@@ -145,7 +145,7 @@ static const char *to_hex(struct arena *arena, uint64_t number)
 
 static uint64_t from_hex(const char *text)
 {
-    return strtoull(text, NULL, 16);
+    return strtoull(text, nullptr, 16);
 }
 
 const char *message_pack(struct arena *arena,
@@ -154,7 +154,7 @@ const char *message_pack(struct arena *arena,
 {
     const struct object_event *event = message->event;
     const char *fields[N_FIELDS] = {
-        [FIELD_KIND] = event != NULL ? KIND_EVENT : KIND_GAP,
+        [FIELD_KIND] = event != nullptr ? KIND_EVENT : KIND_GAP,
         [FIELD_TIME] = to_hex(arena, (uint64_t)message->time_ns),
         [FIELD_SEQUENCER] = to_hex(arena, message->sequencer),
         [FIELD_BUCKET] = message->bucket,
@@ -166,7 +166,7 @@ const char *message_pack(struct arena *arena,
     };
     struct text text = { .arena = arena };
 
-    if (event != NULL) {
+    if (event != nullptr) {
         /* Otherwise the message would be damaged when it is unpacked. */
         assert(event->type <= GABION__S3__EVENT_TYPE__DELETE_MARKER);
         fields[FIELD_TYPE] = to_hex(arena, event->type);
@@ -176,13 +176,13 @@ const char *message_pack(struct arena *arena,
         fields[FIELD_ETAG] = event->etag;
         fields[FIELD_VERSION_ID] = event->version_id;
     }
-    if (event != NULL && event->cause != NULL) {
+    if (event != nullptr && event->cause != nullptr) {
         fields[FIELD_USER] = event->cause->user;
         fields[FIELD_ADDRESS] = event->cause->address;
         fields[FIELD_REQUEST_ID] = event->cause->request_id;
     }
-    for (size_t i = 0; i < (event != NULL ? N_FIELDS : FIELD_TYPE); i++) {
-        text_add(&text, fields[i] != NULL ? fields[i] : "");
+    for (size_t i = 0; i < (event != nullptr ? N_FIELDS : FIELD_TYPE); i++) {
+        text_add(&text, fields[i] != nullptr ? fields[i] : "");
         text_add_bytes(&text, "", 1);
     }
     *ret_size = text.size;
@@ -191,7 +191,7 @@ const char *message_pack(struct arena *arena,
 
 static const char *unless_empty(const char *text)
 {
-    return text[0] != '\0' ? text : NULL;
+    return text[0] != '\0' ? text : nullptr;
 }
 
 static const struct object_event *unpack_event(struct arena *arena,
@@ -225,7 +225,7 @@ size_t message_unpack(struct arena *arena,
 {
     const bool is_gap =
         size >= sizeof KIND_GAP && memcmp(data, KIND_GAP, sizeof KIND_GAP) == 0;
-    char *fields[N_FIELDS] = { NULL };
+    char *fields[N_FIELDS] = { nullptr };
     size_t used = 0;
 
     for (size_t i = 0; i < (is_gap ? FIELD_TYPE : N_FIELDS); i++) {
@@ -243,7 +243,7 @@ size_t message_unpack(struct arena *arena,
         return 0;
     }
     *ret_message = (struct message){
-        .event = is_gap ? NULL : unpack_event(arena, fields),
+        .event = is_gap ? nullptr : unpack_event(arena, fields),
         .bucket = fields[FIELD_BUCKET],
         .key = fields[FIELD_KEY],
         .owner = fields[FIELD_OWNER],

@@ -49,7 +49,7 @@ int moved_tree_note_vacancy(struct delivery *delivery)
     Gabion__S3__OpenChange open = GABION__S3__OPEN_CHANGE__INIT;
 
     assert(change->kind == FEED_DELETE && change->is_internal);
-    if (delivery_find_key(delivery, change->at.path) == NULL) {
+    if (delivery_find_key(delivery, change->at.path) == nullptr) {
         return 0;
     }
     open.kind = OPEN_WRITE;
@@ -77,7 +77,7 @@ static int send_vacant(struct delivery *delivery, const char *old_path)
     struct arena arena = { 0 };
     int rc = 0;
 
-    while (rc == 0 && set->n_vacant > 0 && next != NULL) {
+    while (rc == 0 && set->n_vacant > 0 && next != nullptr) {
         struct open_change *open = next;
         const ProtobufCBinaryData path = open->stored->path;
 
@@ -86,7 +86,7 @@ static int send_vacant(struct delivery *delivery, const char *old_path)
             path.data[size] == '/' && memcmp(path.data, old_path, size) == 0) {
             rc = announce_deletion(delivery,
                                    arena_copy(&arena, path.data, path.len));
-            open_changes_remove(set, rc == 0 ? open : NULL);
+            open_changes_remove(set, rc == 0 ? open : nullptr);
         }
     }
     arena_close(&arena);
@@ -110,12 +110,12 @@ static int send_key(const struct scan *scan,
     struct arena arena = { 0 };
     int rc = delivery_check(delivery);
 
-    if (rc == 0 && scan->old_path != NULL) {
+    if (rc == 0 && scan->old_path != nullptr) {
         rc = announce_deletion(
             delivery,
             arena_printf(&arena, "%s/%s%s", scan->old_path, key, name));
     }
-    if (rc == 0 && scan->path != NULL && info != NULL) {
+    if (rc == 0 && scan->path != nullptr && info != nullptr) {
         const char *path =
             arena_printf(&arena, "%s/%s%s", scan->path, key, name);
 
@@ -130,7 +130,7 @@ static int send_key(const struct scan *scan,
 /* Errors: -ENOMEM */
 static int add_directory(struct scan *scan, uint64_t ino, const char *name)
 {
-    const char *parent = scan->directory != NULL ? scan->directory->key : "";
+    const char *parent = scan->directory != nullptr ? scan->directory->key : "";
     const size_t size = strlen(parent) + strlen(name) + 2;
     struct directory *added;
 
@@ -138,7 +138,7 @@ static int add_directory(struct scan *scan, uint64_t ino, const char *name)
         return 0;
     }
     added = malloc(sizeof *added + size);
-    if (added == NULL) {
+    if (added == nullptr) {
         return -ENOMEM;
     }
     added->ino = ino;
@@ -150,7 +150,7 @@ static int add_directory(struct scan *scan, uint64_t ino, const char *name)
 
 static bool is_bucket(const char *path)
 {
-    return path != NULL && strchr(path, '/') == NULL;
+    return path != nullptr && strchr(path, '/') == nullptr;
 }
 
 static int visit_name(struct scan *scan,
@@ -174,8 +174,9 @@ static int visit_former(void *context, const struct feed_former_name *former)
     struct scan *scan = context;
 
     return former->ino != 0 && strcmp(former->name, scan->from) >= 0 &&
-                   (scan->last == NULL || strcmp(former->name, scan->last) <= 0)
-               ? visit_name(scan, former, NULL)
+                   (scan->last == nullptr ||
+                    strcmp(former->name, scan->last) <= 0)
+               ? visit_name(scan, former, nullptr)
                : 0;
 }
 
@@ -209,7 +210,7 @@ static int visit_page(struct scan *scan, const struct fs_listing *page)
  * no event. One that the change has replaced was not moved. */
 static bool may_lose_folder(const struct scan *scan)
 {
-    return (scan->path == NULL || is_bucket(scan->old_path)) &&
+    return (scan->path == nullptr || is_bucket(scan->old_path)) &&
            scan->directory->ino != scan->delivery->change->replaced;
 }
 
@@ -223,7 +224,7 @@ static int visit_folder(const struct scan *scan)
     if (rc == 0 && object_describe(&info, &object) == OBJECT_FOLDER) {
         rc = send_key(scan, "", &info);
     } else if (rc == -ENOENT) {
-        rc = may_lose_folder(scan) ? send_key(scan, "", NULL) : 0;
+        rc = may_lose_folder(scan) ? send_key(scan, "", nullptr) : 0;
     }
     fs_info_clear(&info);
     return rc;
@@ -244,7 +245,7 @@ static int visit_directory(struct scan *scan)
         rc = fs_whole_list(scan->delivery->courier->store->client, &query,
                            &page);
         is_end = page.is_end || page.n_entries == 0;
-        scan->last = is_end ? NULL : page.entries[page.n_entries - 1].name;
+        scan->last = is_end ? nullptr : page.entries[page.n_entries - 1].name;
         if (rc == 0 || rc == -ENOENT) {
             rc = visit_page(scan, &page);
         }
@@ -259,7 +260,7 @@ static int visit_directory(struct scan *scan)
 
 static bool is_watched(const struct delivery *delivery, const char *path)
 {
-    return path != NULL && delivery_find_bucket(delivery, path) != NULL;
+    return path != nullptr && delivery_find_bucket(delivery, path) != nullptr;
 }
 
 int moved_tree_announce(struct delivery *delivery,
@@ -272,18 +273,19 @@ int moved_tree_announce(struct delivery *delivery,
                          .path = path };
     int rc;
 
-    assert(delivery->change != NULL);
+    assert(delivery->change != nullptr);
     if (!is_watched(delivery, old_path) && !is_watched(delivery, path)) {
         return 0;
     }
     scan.later = feed_later_new(delivery->feed);
-    rc = scan.later != NULL ? add_directory(&scan, directory, "") : -ENOMEM;
-    while ((scan.directory = SLIST_FIRST(&scan.pending)) != NULL) {
+    rc = scan.later != nullptr ? add_directory(&scan, directory, "") : -ENOMEM;
+    while ((scan.directory = SLIST_FIRST(&scan.pending)) != nullptr) {
         SLIST_REMOVE_HEAD(&scan.pending, link);
         rc = rc != 0 ? rc : delivery_check(delivery);
         rc = rc != 0 ? rc : visit_directory(&scan);
         free(scan.directory);
     }
     feed_later_free(scan.later);
-    return rc != 0 || old_path == NULL ? rc : send_vacant(delivery, old_path);
+    return rc != 0 || old_path == nullptr ? rc
+                                          : send_vacant(delivery, old_path);
 }

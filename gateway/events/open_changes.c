@@ -35,12 +35,12 @@ int open_changes_add(struct open_changes *set,
     struct open_change *copy = calloc(1, sizeof *copy);
     uint8_t *bytes = malloc(size + 1);
 
-    if (copy != NULL && bytes != NULL) {
+    if (copy != nullptr && bytes != nullptr) {
         copy->stored = gabion__s3__open_change__unpack(
-            NULL, gabion__s3__open_change__pack(change, bytes), bytes);
+            nullptr, gabion__s3__open_change__pack(change, bytes), bytes);
     }
     free(bytes);
-    if (copy == NULL || copy->stored == NULL) {
+    if (copy == nullptr || copy->stored == nullptr) {
         free(copy);
         return -ENOMEM;
     }
@@ -82,7 +82,7 @@ struct open_change *open_changes_find(const struct open_changes *set,
             return found;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 struct open_change *open_changes_find_vacancy(const struct open_changes *set,
@@ -98,7 +98,7 @@ struct open_change *open_changes_find_vacancy(const struct open_changes *set,
             return found;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 struct open_change *open_changes_find_write(const struct open_changes *set,
@@ -110,7 +110,7 @@ struct open_change *open_changes_find_write(const struct open_changes *set,
 
 void open_changes_remove(struct open_changes *set, struct open_change *change)
 {
-    if (change != NULL) {
+    if (change != nullptr) {
         size_t size = gabion__s3__open_change__get_packed_size(change->stored);
 
         assert(size <= set->size);
@@ -122,7 +122,7 @@ void open_changes_remove(struct open_changes *set, struct open_change *change)
         }
         TAILQ_REMOVE(&set->by_age, change, by_age);
         assert(TAILQ_EMPTY(&set->by_age) == (set->table.n_entries == 0));
-        gabion__s3__open_change__free_unpacked(change->stored, NULL);
+        gabion__s3__open_change__free_unpacked(change->stored, nullptr);
         free(change);
     }
 }
@@ -132,7 +132,7 @@ void open_changes_remove_vacancies(struct open_changes *set)
     HASH_TABLE_FOR_EACH (link, &set->table) {
         struct open_change *change = HASH_ENTRY(link, struct open_change, link);
 
-        open_changes_remove(set, change->stored->is_vacant ? change : NULL);
+        open_changes_remove(set, change->stored->is_vacant ? change : nullptr);
     }
     assert(set->n_vacant == 0);
 }

@@ -48,7 +48,7 @@ int progress_load_path(struct arena *arena,
         return rc;
     }
     ret_progress->stored = annotation->progress;
-    if (ret_progress->stored == NULL) {
+    if (ret_progress->stored == nullptr) {
         ret_progress->stored = ARENA_NEW(arena, Gabion__S3__Progress, 1);
         gabion__s3__progress__init(ret_progress->stored);
     }
@@ -93,7 +93,7 @@ static int wait_for_shards(struct feed *feed)
     while (rc == 0 && !feed_has_reached(feed, began_ms)) {
         rc = clock_mono_ms() < began_ms + START_MS_MAX
                  ? feed_read(feed, clock_mono_ms() + START_POLL_MS,
-                             ignore_event, NULL)
+                             ignore_event, nullptr)
                  : -ETIMEDOUT;
     }
     return rc;
@@ -111,7 +111,7 @@ int progress_find_start(struct arena *arena,
     };
     Gabion__S3__NotificationStart *start =
         ARENA_NEW(arena, Gabion__S3__NotificationStart, 1);
-    struct feed *feed = NULL;
+    struct feed *feed = nullptr;
     struct errmsg msg;
     int rc = fs_open_feed(store->client, &config, &feed, &msg);
 
@@ -124,7 +124,7 @@ int progress_find_start(struct arena *arena,
     if (rc == 0) {
         start->cursor = feed_cursor(feed);
         arena_defer(arena, free, start->cursor);
-        rc = start->cursor != NULL ? 0 : -ENOMEM;
+        rc = start->cursor != nullptr ? 0 : -ENOMEM;
     }
     feed_close(feed);
     *ret_start = start;
@@ -162,7 +162,7 @@ static int try_note_rules(struct arena *arena,
     struct progress progress;
     struct fs_properties properties;
     uint64_t ino;
-    int rc = start != NULL
+    int rc = start != nullptr
                  ? progress_make_directory(store, path_of(arena, webhook),
                                            &properties, &ino)
                  : 0;
@@ -171,10 +171,10 @@ static int try_note_rules(struct arena *arena,
         rc = progress_load(arena, store, webhook, &progress);
     }
     if (rc != 0) {
-        return rc == -ENOENT && start == NULL ? 0 : rc;
+        return rc == -ENOENT && start == nullptr ? 0 : rc;
     }
     progress.stored->generation++;
-    if (start != NULL && progress.stored->cursor[0] == '\0') {
+    if (start != nullptr && progress.stored->cursor[0] == '\0') {
         progress.stored->cursor = start->cursor;
         progress.stored->complete_ns = start->time_ns;
         progress.stored->has_gap = has_gap;

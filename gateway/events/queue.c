@@ -82,8 +82,8 @@ static int find_file(const struct queue *queue,
         rc = fs_whole_list(queue->store->client, &query, &listing);
     }
     if (listing.n_entries > 0) {
-        uint64_t number =
-            strtoull(listing.entries[0].name + strlen(NAME_PREFIX), NULL, 16);
+        uint64_t number = strtoull(
+            listing.entries[0].name + strlen(NAME_PREFIX), nullptr, 16);
 
         if (number >= from) {
             *ret_file =
@@ -146,7 +146,7 @@ int queue_init(struct queue *queue,
     int rc;
 
     *queue = (struct queue){ .store = store, .webhook = webhook };
-    (void)pthread_mutex_init(&queue->lock, NULL);
+    (void)pthread_mutex_init(&queue->lock, nullptr);
     clock_cond_init(&queue->emptied);
     rc = progress_load_path(&arena, store, directory_path(queue, &arena),
                             &bounds);
@@ -243,7 +243,7 @@ static int store_tail(const struct queue *queue)
     struct arena arena = { 0 };
     struct fs_name name = { .name = file_name(&arena, queue->end) };
     struct fs_properties properties;
-    struct fs_draft *draft = NULL;
+    struct fs_draft *draft = nullptr;
     int rc = progress_make_directory(
         queue->store, directory_path(queue, &arena), &properties, &name.parent);
 
@@ -257,7 +257,7 @@ static int store_tail(const struct queue *queue)
     }
     if (rc == 0) {
         properties.mode = FILE_MODE;
-        rc = fs_draft_publish(draft, name, is_new, &properties, NULL);
+        rc = fs_draft_publish(draft, name, is_new, &properties, nullptr);
     }
     fs_draft_free(draft);
     arena_close(&arena);
@@ -305,21 +305,21 @@ static int read_file(struct queue *queue, struct fs_reader *reader)
 
     *info = *fs_reader_info(reader);
     if (annotation_decode(&queue->arena, info->annotation, &annotation) == 0 &&
-        annotation->progress != NULL) {
+        annotation->progress != nullptr) {
         queue->file.marked = annotation->progress->sequencer;
     }
     info->annotation = (struct fs_annotation){ 0 };
     info->size = info->size <= FILE_SIZE_MAX ? info->size : 0;
     data = arena_alloc(&queue->arena, info->size + 1);
     rc = info->size > 0 ? fs_reader_read(reader, 0, data, info->size) : 0;
-    queue->file.data = rc == 0 ? data : NULL;
+    queue->file.data = rc == 0 ? data : nullptr;
     return rc;
 }
 
 static int load_file(struct queue *queue)
 {
     struct fs_name *name = &queue->file.name;
-    struct fs_reader *reader = NULL;
+    struct fs_reader *reader = nullptr;
     int rc;
 
     unload_file(queue);
@@ -364,7 +364,7 @@ static int leave_file(struct queue *queue, uint64_t end)
     }
     if (rc == 0 && info->ino != 0) {
         rc = fs_whole_remove(queue->store->client, queue->file.name, is_same,
-                             NULL);
+                             nullptr);
         rc = store_is_conflict(rc) ? 0 : rc;
     }
     if (rc == 0) {
@@ -382,7 +382,7 @@ static int peek_file(struct queue *queue,
                      struct arena *arena,
                      struct message *ret_message)
 {
-    int rc = queue->file.data == NULL ? load_file(queue) : 0;
+    int rc = queue->file.data == nullptr ? load_file(queue) : 0;
 
     while (rc == 0 && queue->offset < queue->file.info.size) {
         size_t size = queue->file.info.size - queue->offset;
@@ -408,7 +408,7 @@ static int peek_tail_locked(struct queue *queue,
                             struct message *ret_message)
 {
     assert(queue->first == queue->end && queue->offset <= queue->tail_size);
-    assert(queue->file.data == NULL);
+    assert(queue->file.data == nullptr);
     if (is_empty_locked(queue)) {
         (void)pthread_cond_signal(&queue->emptied);
         return -ENODATA;

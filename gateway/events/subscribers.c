@@ -34,18 +34,18 @@ struct subscriber *subscribers_find(const struct subscribers *set,
 
         if (strncmp(found->bucket.name, path, length) == 0 &&
             found->bucket.name[length] == '\0') {
-            assert(found->start != NULL);
+            assert(found->start != nullptr);
             return found;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 void subscribers_forget(struct subscribers *set, const char *name, uint64_t ino)
 {
     struct subscriber *subscriber = subscribers_find(set, name);
 
-    if (subscriber != NULL && subscriber->bucket.info.ino == ino) {
+    if (subscriber != nullptr && subscriber->bucket.info.ino == ino) {
         drop(set, subscriber);
     }
 }
@@ -59,13 +59,13 @@ static int update(struct subscribers *set,
     struct subscriber *fresh;
 
     subscribers_forget(set, name, info->ino);
-    if (!S_ISDIR(info->mode) || key_defect(name) != NULL ||
+    if (!S_ISDIR(info->mode) || key_defect(name) != nullptr ||
         !webhook_admits(set->webhook, name) ||
-        subscribers_find(set, name) != NULL) {
+        subscribers_find(set, name) != nullptr) {
         return 0;
     }
     fresh = calloc(1, sizeof *fresh);
-    if (fresh == NULL) {
+    if (fresh == nullptr) {
         return -ENOMEM;
     }
     hash_table_insert(&set->table, &fresh->link,
@@ -74,12 +74,12 @@ static int update(struct subscribers *set,
     fresh->bucket.info = *info;
     fresh->bucket.info.annotation = (struct fs_annotation){ 0 };
     if (annotation_decode(&fresh->arena, info->annotation, &annotation) == 0 &&
-        annotation->bucket != NULL) {
+        annotation->bucket != nullptr) {
         fresh->bucket.settings = annotation->bucket;
         fresh->start = event_rules_find_start(annotation->bucket->notification,
                                               set->webhook->name);
     }
-    if (fresh->start == NULL) {
+    if (fresh->start == nullptr) {
         drop(set, fresh);
     }
     return 0;
@@ -108,7 +108,7 @@ int subscribers_load_all(struct subscribers *set)
     const struct fs_list_entry *entry;
     int rc = store_find_root(set->store, &scan.directory);
 
-    while (rc == 0 && (entry = dir_scan_next(&scan)) != NULL) {
+    while (rc == 0 && (entry = dir_scan_next(&scan)) != nullptr) {
         rc = update(set, entry->name, &entry->info);
     }
     rc = dir_scan_close(&scan, rc);
@@ -119,5 +119,5 @@ const char *subscribers_key(const char *path)
 {
     const char *slash = strchr(path, '/');
 
-    return slash != NULL ? slash + 1 : "";
+    return slash != nullptr ? slash + 1 : "";
 }

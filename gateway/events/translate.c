@@ -178,7 +178,7 @@ static int on_new_entry(struct step *step, const char *path)
     struct open_change *removal;
     Gabion__S3__OpenChange open;
     struct fs_info info;
-    int rc = delivery_find_key(step->delivery, path) != NULL
+    int rc = delivery_find_key(step->delivery, path) != nullptr
                  ? describe_file(step, &info)
                  : -ENOENT;
 
@@ -187,16 +187,16 @@ static int on_new_entry(struct step *step, const char *path)
         return rc == -ENOENT ? 0 : rc;
     }
     record = annotation->object;
-    if (record == NULL || !record->is_delete_marker ||
+    if (record == nullptr || !record->is_delete_marker ||
         record->original_ino !=
             0) { /* a copy of an old marker deletes nothing */
         return 0;
     }
-    if (record->cause == NULL || record->cause->covered_ino == 0) {
+    if (record->cause == nullptr || record->cause->covered_ino == 0) {
         return send_marker(step, path, record->version, record->cause);
     }
     removal = find_open(step, OPEN_MARKER, path, record->cause->covered_ino);
-    if (removal != NULL && !has_marker(removal->stored)) {
+    if (removal != nullptr && !has_marker(removal->stored)) {
         return end_open(
             step, removal,
             send_marker(step, path, record->version, record->cause));
@@ -231,10 +231,10 @@ static int on_history_entry(struct step *step, const char *entry_path)
         return on_new_entry(step, path);
     }
     marker = find_open(step, OPEN_MARKER, path, 0);
-    if (marker == NULL || marker->stored->next_ino != step->change->ino) {
+    if (marker == nullptr || marker->stored->next_ino != step->change->ino) {
         return 0;
     }
-    if (find_open(step, OPEN_INTENT, path, step->change->ino) != NULL) {
+    if (find_open(step, OPEN_INTENT, path, step->change->ino) != nullptr) {
         rc = send_marker(step, path, marker->stored->version,
                          marker->stored->cause);
     }
@@ -263,9 +263,9 @@ static int send_marker_or_deletion(struct step *step,
         if (rc != 0) {
             return rc;
         }
-        if (entry != NULL && entry->covered_id == ino) {
+        if (entry != nullptr && entry->covered_id == ino) {
             remover->n_unmarked = 0;
-            return send_marker(step, path, entry->object.version, NULL);
+            return send_marker(step, path, entry->object.version, nullptr);
         }
     }
     return announce_deletion(step->delivery, path);
@@ -314,13 +314,13 @@ static int send_intent(struct step *step,
     const struct object_event event = {
         .type = GABION__S3__EVENT_TYPE__DELETE,
         .path = path,
-        .version_id = key_is_folder(path) ? NULL : version_id,
+        .version_id = key_is_folder(path) ? nullptr : version_id,
     };
     bool exists = false;
     int rc = 0;
 
     assert(open->kind == OPEN_INTENT);
-    if (bucket == NULL || open->cause == NULL) {
+    if (bucket == nullptr || open->cause == nullptr) {
         return 0;
     }
     if (open->cause->type == GABION__S3__EVENT_TYPE__PUT) {
@@ -348,7 +348,7 @@ static int on_intent(struct step *step, const char *intent_path)
     }
     path = path_of_key(step, key);
     earlier = find_open(step, OPEN_INTENT, path, intent.ino);
-    if (earlier != NULL) {
+    if (earlier != nullptr) {
         rc = send_intent(step, path, earlier->stored,
                          step->change->kind == FEED_DELETE);
     }
@@ -374,7 +374,7 @@ static bool is_uncovered(const struct step *step)
     const struct open_change *open =
         find_open(step, OPEN_INTENT, change->at.path, 0);
 
-    return change->kind == FEED_CREATE && open != NULL &&
+    return change->kind == FEED_CREATE && open != nullptr &&
            open->stored->next_ino == change->ino &&
            change->time_ns >= open->stored->time_ns;
 }
@@ -405,8 +405,8 @@ static int end_writes(const struct step *step, int rc)
     struct open_changes *set = &step->delivery->open;
     struct open_change *write;
 
-    while (rc == 0 &&
-           (write = open_changes_find_write(set, step->change->ino)) != NULL) {
+    while (rc == 0 && (write = open_changes_find_write(
+                           set, step->change->ino)) != nullptr) {
         open_changes_remove(set, write);
     }
     return rc;
@@ -420,7 +420,7 @@ static int on_complete(struct step *step)
     int rc;
 
     assert(S_ISREG(change->type) && change->kind != FEED_DELETE);
-    if (bucket == NULL || is_uncovered(step)) {
+    if (bucket == nullptr || is_uncovered(step)) {
         return end_writes(step, 0);
     }
     if (change->is_published ||
@@ -447,14 +447,14 @@ static int on_removed(struct step *step, const char *path, uint64_t ino)
     const struct bucket *bucket = delivery_find_key(step->delivery, path);
     int rc;
 
-    if (bucket == NULL) {
+    if (bucket == nullptr) {
         return 0;
     }
-    if (marker != NULL && has_marker(marker->stored)) {
+    if (marker != nullptr && has_marker(marker->stored)) {
         rc = send_marker(step, path, marker->stored->version,
                          marker->stored->cause);
         rc = end_open(step, marker, rc);
-    } else if (find_open(step, OPEN_INTENT, path, ino) != NULL) {
+    } else if (find_open(step, OPEN_INTENT, path, ino) != nullptr) {
         return 0;
     } else if (bucket_has_versions(bucket)) {
         rc = send_marker_or_deletion(step, bucket, path, ino);
@@ -512,7 +512,7 @@ static int on_file(struct step *step)
 
 static bool is_bucket(const char *path)
 {
-    return path != NULL && path[0] != '\0' && strchr(path, '/') == NULL;
+    return path != nullptr && path[0] != '\0' && strchr(path, '/') == nullptr;
 }
 
 /* A renamed bucket keeps its rules, even if it has lost the new name by now. */
@@ -527,8 +527,8 @@ static int rename_rules(struct step *step,
     int rc;
 
     assert(is_bucket(old_path) && is_bucket(path));
-    if (old == NULL || old->info.ino != step->change->ino ||
-        (known != NULL && known->info.ino == old->info.ino)) {
+    if (old == nullptr || old->info.ino != step->change->ino ||
+        (known != nullptr && known->info.ino == old->info.ino)) {
         return 0;
     }
     renamed = *old;
@@ -547,7 +547,8 @@ static int on_moved_directory(struct step *step,
                  ? rename_rules(step, old_path, path)
                  : 0;
 
-    assert(S_ISDIR(step->change->type) && (old_path != NULL || path != NULL));
+    assert(S_ISDIR(step->change->type) &&
+           (old_path != nullptr || path != nullptr));
     return rc != 0 ? rc
                    : moved_tree_announce(step->delivery, step->change->ino,
                                          old_path, path);
@@ -579,12 +580,13 @@ static int on_directory(struct step *step)
 {
     const struct feed_event *change = step->change;
     const char *path = change->at.path;
-    const char *old_path = change->kind == FEED_MOVE ? change->from.path : NULL;
+    const char *old_path =
+        change->kind == FEED_MOVE ? change->from.path : nullptr;
     int rc;
 
     if (change->kind == FEED_DELETE) {
         old_path = path;
-        path = NULL;
+        path = nullptr;
     }
     rc = follow_bucket(step, path, change->replaced);
     if (rc == 0 && (change->kind == FEED_MOVE || change->is_moved ||
@@ -611,7 +613,7 @@ static int on_change(struct step *step)
         moved_tree_end_vacancy(step->delivery);
     }
     if (text_starts_with(key, INTENT_KEY) && S_ISDIR(change->type) &&
-        delivery_find_bucket(step->delivery, change->at.path) != NULL) {
+        delivery_find_bucket(step->delivery, change->at.path) != nullptr) {
         return on_intent(step, key + strlen(INTENT_KEY));
     }
     if (text_starts_with(key, HISTORY_KEY) && S_ISREG(change->type) &&
@@ -623,7 +625,7 @@ static int on_change(struct step *step)
     }
     if (change->replaced != 0 && S_ISDIR(change->replaced_type)) {
         rc = moved_tree_announce(step->delivery, change->replaced,
-                                 change->at.path, NULL);
+                                 change->at.path, nullptr);
     } else if (change->replaced != 0 && S_ISREG(change->replaced_type) &&
                !S_ISREG(change->type)) {
         rc = announce_deletion(step->delivery, change->at.path);
@@ -660,7 +662,7 @@ static int on_overdue(struct step *step, const Gabion__S3__OpenChange *open)
     }
     if (open->is_of_command ||
         (open->kind == OPEN_MARKER && !has_marker(open)) ||
-        delivery_find_key(step->delivery, path) == NULL) {
+        delivery_find_key(step->delivery, path) == nullptr) {
         return 0;
     }
     if (open->kind == OPEN_INTENT) {
@@ -683,7 +685,7 @@ int translate_overdue(struct delivery *delivery, struct open_change *open)
                          .store = delivery->courier->store };
     int rc = end_open(&step, open, on_overdue(&step, open->stored));
 
-    assert(delivery->change == NULL);
+    assert(delivery->change == nullptr);
     delivery->is_dirty = true;
     arena_close(&step.arena);
     return rc;

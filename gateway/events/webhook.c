@@ -37,8 +37,8 @@ static int add_webhook(struct webhooks *webhooks,
     }
     webhook = &webhooks->items[webhooks->n++];
     *webhook = (struct webhook){ .name = strdup(name) };
-    return webhook->name != NULL ? setting_init(&webhook_settings, webhook)
-                                 : -ENOMEM;
+    return webhook->name != nullptr ? setting_init(&webhook_settings, webhook)
+                                    : -ENOMEM;
 }
 
 /* Call `set` on the webhook of the input's section. A default has no section,
@@ -49,10 +49,10 @@ static int set_in_section(const struct setting_input *input,
     struct setting_input inner = *input;
     int rc = 0;
 
-    if (input->suffix == NULL || input->suffix[0] == '\0') {
+    if (input->suffix == nullptr || input->suffix[0] == '\0') {
         return set(input);
     }
-    if (webhooks_find(input->target, input->suffix) == NULL) {
+    if (webhooks_find(input->target, input->suffix) == nullptr) {
         rc = add_webhook(input->target, input->suffix, input->msg);
     }
     if (rc != 0) {
@@ -141,15 +141,15 @@ static int set_token(const struct setting_input *input)
       .type = &setting_time, .min = (low), .max = (high) }
 
 static const struct setting rows[] = {
-    SETTING_TEXT("url", url, set_url, "URL", NULL,
+    SETTING_TEXT("url", url, set_url, "URL", nullptr,
         "where to POST the events"),
-    SETTING_TEXT("token_file", token, set_token, "FILE", NULL,
+    SETTING_TEXT("token_file", token, set_token, "FILE", nullptr,
         "send the bearer token in this file"),
-    SETTING_TEXT("ca_file", ca_file, set_ca_file, "FILE", NULL,
+    SETTING_TEXT("ca_file", ca_file, set_ca_file, "FILE", nullptr,
         "trust these PEM certificates instead of the system's"),
     SETTING_TEXT("buckets", buckets, set_text, "PATTERNS", "*",
         "the buckets that may use the webhook, separated by commas"),
-    SETTING_TEXT("drop_on", drop_on, set_statuses, "STATUSES", NULL,
+    SETTING_TEXT("drop_on", drop_on, set_statuses, "STATUSES", nullptr,
         "do not repeat a request that gets one of these HTTP statuses"),
     TIME("timeout", timeout_ms, 100, 600000, "10s",
         "repeat a request that has no response after this time"),
@@ -169,7 +169,7 @@ const struct setting_table webhook_settings =
 int webhooks_check(const struct webhooks *webhooks, struct errmsg *msg)
 {
     for (size_t i = 0; i < webhooks->n; i++) {
-        if (webhooks->items[i].url == NULL) {
+        if (webhooks->items[i].url == nullptr) {
             errmsg_set(msg, "section [webhook %s] has no url",
                        webhooks->items[i].name);
             return -EINVAL;
@@ -195,7 +195,7 @@ struct webhook *webhooks_find(const struct webhooks *webhooks, const char *name)
             return &webhooks->items[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 bool webhook_admits(const struct webhook *webhook, const char *bucket_name)

@@ -54,12 +54,13 @@ static bool set_headers(struct webhook_client *client, const char *token)
     struct arena arena = { 0 };
     bool is_set;
 
-    client->headers = curl_slist_append(NULL, "Content-Type: application/json");
-    is_set = client->headers != NULL &&
-             (token == NULL ||
+    client->headers =
+        curl_slist_append(nullptr, "Content-Type: application/json");
+    is_set = client->headers != nullptr &&
+             (token == nullptr ||
               curl_slist_append(client->headers,
                                 arena_printf(&arena, "Authorization: Bearer %s",
-                                             token)) != NULL);
+                                             token)) != nullptr);
     arena_close(&arena);
     (void)curl_easy_setopt(client->curl, CURLOPT_HTTPHEADER, client->headers);
     return is_set;
@@ -71,8 +72,8 @@ static bool set_options(CURL *curl,
 {
     const char *ca_file = webhook->ca_file;
 
-    if (ca_file != NULL) {
-        (void)curl_easy_setopt(curl, CURLOPT_CAPATH, NULL);
+    if (ca_file != nullptr) {
+        (void)curl_easy_setopt(curl, CURLOPT_CAPATH, (char *)nullptr);
     } else {
         ca_file = ca_bundle_find(curl_version_info(CURLVERSION_NOW)->cainfo);
     }
@@ -85,7 +86,7 @@ static bool set_options(CURL *curl,
     return curl_easy_setopt(curl, CURLOPT_URL, webhook->url) == CURLE_OK &&
            curl_easy_setopt(curl, CURLOPT_PROXY, "") == CURLE_OK &&
            curl_easy_setopt(curl, CURLOPT_USERAGENT, "gabion") == CURLE_OK &&
-           (ca_file == NULL ||
+           (ca_file == nullptr ||
             curl_easy_setopt(curl, CURLOPT_CAINFO, ca_file) == CURLE_OK);
 }
 
@@ -95,13 +96,14 @@ int webhook_client_new(const struct webhook *webhook,
 {
     struct webhook_client *client = calloc(1, sizeof *client);
 
-    if (client == NULL || curl_global_init(CURL_GLOBAL_DEFAULT) != CURLE_OK) {
+    if (client == nullptr ||
+        curl_global_init(CURL_GLOBAL_DEFAULT) != CURLE_OK) {
         free(client);
         return -ENOMEM;
     }
     client->drop_on = webhook->drop_on;
     client->curl = curl_easy_init();
-    if (client->curl == NULL || !set_headers(client, webhook->token) ||
+    if (client->curl == nullptr || !set_headers(client, webhook->token) ||
         !set_options(client->curl, webhook, worker)) {
         webhook_client_free(client);
         return -ENOMEM;
@@ -112,7 +114,7 @@ int webhook_client_new(const struct webhook *webhook,
 
 void webhook_client_free(struct webhook_client *client)
 {
-    if (client != NULL) {
+    if (client != nullptr) {
         curl_easy_cleanup(client->curl);
         curl_slist_free_all(client->headers);
         curl_global_cleanup();
@@ -141,7 +143,8 @@ int webhook_client_post(struct webhook_client *client,
                    status / 100 == 3 ? "; redirects are not followed" : "");
     }
     (void)snprintf(digits, sizeof digits, "%03ld", status);
-    return client->drop_on != NULL && strstr(client->drop_on, digits) != NULL
+    return client->drop_on != nullptr &&
+                   strstr(client->drop_on, digits) != nullptr
                ? -EBADMSG
                : -EIO;
 }

@@ -37,7 +37,7 @@ static int on_event(void *context, const struct feed_event *change)
     struct delivery *delivery = context;
     int rc = delivery_check(delivery);
 
-    assert(delivery->change == NULL);
+    assert(delivery->change == nullptr);
     if (rc == 0) {
         rc = delivery_save_if_due(delivery);
     }
@@ -52,7 +52,7 @@ static int on_event(void *context, const struct feed_event *change)
     delivery->newest_ns = MIN(change->time_ns, clock_real_ns());
     delivery->change = change;
     rc = translate_change(delivery);
-    delivery->change = NULL;
+    delivery->change = nullptr;
     return rc;
 }
 
@@ -72,7 +72,8 @@ static int end_overdue(struct delivery *delivery)
     struct open_change *oldest;
     int rc = 0;
 
-    while (rc == 0 && (oldest = TAILQ_FIRST(&delivery->open.by_age)) != NULL &&
+    while (rc == 0 &&
+           (oldest = TAILQ_FIRST(&delivery->open.by_age)) != nullptr &&
            (oldest->added_ms <= due_ms || delivery->open.size > size_max)) {
         if (oldest->stored->is_vacant && delivery->open.size <= size_max) {
             open_changes_renew(&delivery->open, oldest);
@@ -89,7 +90,7 @@ static int advance_complete(struct delivery *delivery)
     int64_t now_ns = clock_real_ns();
     int rc;
 
-    assert(delivery->change == NULL); /* a scan uses the present rules */
+    assert(delivery->change == nullptr); /* a scan uses the present rules */
     if (!feed_is_started(delivery->feed) ||
         feed_n_unreachable(delivery->feed) > 0) {
         return 0;
@@ -174,7 +175,7 @@ static bool has_put_in_progress(const struct subscribers *set)
     HASH_TABLE_FOR_EACH (link, &set->table) {
         const struct subscriber *subscriber =
             HASH_ENTRY(link, struct subscriber, link);
-        struct fs_mutex *mutex = NULL;
+        struct fs_mutex *mutex = nullptr;
         int rc = fs_whole_lock(set->store->client, subscriber->bucket.info.ino,
                                PROGRESS_RULES_MUTEX, false, &mutex);
 
@@ -258,7 +259,7 @@ int notifier_start(struct store *store,
         calloc(1, sizeof *notifier + webhooks->n * sizeof(struct courier));
     int rc = 0;
 
-    if (notifier == NULL) {
+    if (notifier == nullptr) {
         return -ENOMEM;
     }
     notifier->webhooks = webhooks;
@@ -267,7 +268,7 @@ int notifier_start(struct store *store,
 
         courier->store = store;
         courier->users = users;
-        courier->region = region != NULL ? region : LOCATION_DEFAULT;
+        courier->region = region != nullptr ? region : LOCATION_DEFAULT;
         courier->webhook = &webhooks->items[i];
         rc = webhook_client_new(courier->webhook, &courier->sender,
                                 &courier->client);
@@ -286,7 +287,7 @@ int notifier_start(struct store *store,
 
 void notifier_stop(struct notifier *notifier)
 {
-    size_t n = notifier != NULL ? notifier->webhooks->n : 0;
+    size_t n = notifier != nullptr ? notifier->webhooks->n : 0;
 
     for (size_t i = 0; i < n; i++) {
         worker_request_stop(&notifier->couriers[i].reader);

@@ -126,7 +126,7 @@ static void evict_locked(struct connection *connection)
 static bool evict_oldest_locked(struct connection_set *set)
 {
     int64_t oldest_ms = clock_mono_ms() - EVICTION_IDLE_MS_MIN;
-    struct connection *oldest = NULL;
+    struct connection *oldest = nullptr;
     struct connection *connection;
 
     LIST_FOREACH (connection, &set->all, link) {
@@ -136,15 +136,15 @@ static bool evict_oldest_locked(struct connection_set *set)
             oldest_ms = waiting_since(connection);
         }
     }
-    if (oldest != NULL) {
+    if (oldest != nullptr) {
         evict_locked(oldest);
     }
-    return oldest != NULL;
+    return oldest != nullptr;
 }
 
 static void cut_one_stalled_locked(struct connection_set *set)
 {
-    struct connection *slowest = NULL;
+    struct connection *slowest = nullptr;
     struct connection *connection;
     unsigned n_signed = 0;
 
@@ -155,12 +155,12 @@ static void cut_one_stalled_locked(struct connection_set *set)
             }
         } else if (is_stalled(connection)) {
             n_signed++;
-            if (slowest == NULL || lag_of(connection) >= lag_of(slowest)) {
+            if (slowest == nullptr || lag_of(connection) >= lag_of(slowest)) {
                 slowest = connection;
             }
         }
     }
-    if (slowest != NULL && n_signed > set->n_max / 4) {
+    if (slowest != nullptr && n_signed > set->n_max / 4) {
         (void)connection_cut_if_stalled(slowest);
     }
 }
@@ -193,7 +193,7 @@ int connection_set_init(struct connection_set *set,
     *set = (struct connection_set){ .idle_ms = idle_ms,
                                     .patience_ms = patience_ms,
                                     .n_max = n_max };
-    pthread_mutex_init(&set->lock, NULL);
+    pthread_mutex_init(&set->lock, nullptr);
     clock_cond_init(&set->changed);
     LIST_INIT(&set->all);
     return worker_start(&set->sweeper, "http-timeouts", sweep, set, 0);
@@ -260,7 +260,7 @@ int connection_new(struct connection_set *set,
 {
     struct connection *connection = calloc(1, sizeof *connection);
 
-    if (connection == NULL || coroutine_new(&connection->coroutine) != 0) {
+    if (connection == nullptr || coroutine_new(&connection->coroutine) != 0) {
         free(connection);
         return -ENOMEM;
     }
@@ -279,7 +279,7 @@ int connection_new(struct connection_set *set,
 
 void connection_free(struct connection *connection)
 {
-    if (connection == NULL) {
+    if (connection == nullptr) {
         return;
     }
     pthread_mutex_lock(&connection->set->lock);

@@ -34,9 +34,9 @@ static thread_local struct coroutine *entering;
 #ifdef __SANITIZE_THREAD__
 #include <sanitizer/tsan_interface.h>
 #else
-#define __tsan_create_fiber(flags)           NULL
+#define __tsan_create_fiber(flags)           nullptr
 #define __tsan_destroy_fiber(fiber)          ((void)0)
-#define __tsan_get_current_fiber()           NULL
+#define __tsan_get_current_fiber()           nullptr
 #define __tsan_switch_to_fiber(fiber, flags) ((void)0)
 #endif
 
@@ -53,7 +53,7 @@ static thread_local struct coroutine *entering;
 static void switch_sides(struct side *from, struct side *to)
 {
     volatile bool is_back = false;
-    void *state = NULL;
+    void *state = nullptr;
 
     (void)getcontext(&from->registers);
     if (!is_back) {
@@ -71,11 +71,11 @@ static void run_functions(void)
 {
     struct coroutine *coroutine = entering;
 
-    __sanitizer_finish_switch_fiber(NULL, &coroutine->outside.stack,
+    __sanitizer_finish_switch_fiber(nullptr, &coroutine->outside.stack,
                                     &coroutine->outside.stack_size);
     for (;;) {
         coroutine->run(coroutine->context);
-        coroutine->run = NULL;
+        coroutine->run = nullptr;
         coroutine_pause(coroutine);
     }
 }
@@ -94,10 +94,10 @@ int coroutine_new(struct coroutine **ret_coroutine)
 {
     struct coroutine *coroutine = calloc(1, sizeof *coroutine);
 
-    if (coroutine == NULL) {
+    if (coroutine == nullptr) {
         return -ENOMEM;
     }
-    coroutine->stack = mmap(NULL, STACK_SIZE, PROT_READ | PROT_WRITE,
+    coroutine->stack = mmap(nullptr, STACK_SIZE, PROT_READ | PROT_WRITE,
                             /* cppcheck-suppress invalidFunctionArg */
                             MAP_PRIVATE | MAP_ANONYMOUS | MAP_STACK, -1, 0);
     if (coroutine->stack == MAP_FAILED) {
@@ -116,7 +116,7 @@ int coroutine_new(struct coroutine **ret_coroutine)
 
 void coroutine_free(struct coroutine *coroutine)
 {
-    if (coroutine != NULL) {
+    if (coroutine != nullptr) {
         assert(!coroutine_is_active(coroutine));
         __asan_unpoison_memory_region(coroutine->stack, STACK_SIZE);
         __tsan_destroy_fiber(coroutine->inside.fiber);
@@ -149,5 +149,5 @@ void coroutine_pause(struct coroutine *coroutine)
 
 bool coroutine_is_active(const struct coroutine *coroutine)
 {
-    return coroutine->run != NULL;
+    return coroutine->run != nullptr;
 }

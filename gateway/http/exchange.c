@@ -129,7 +129,7 @@ static struct response_header **find_header(struct exchange *exchange,
 {
     struct response_header **link = &exchange->headers;
 
-    while (*link != NULL && strcasecmp((*link)->name, name) != 0) {
+    while (*link != nullptr && strcasecmp((*link)->name, name) != 0) {
         link = &(*link)->next;
     }
     return link;
@@ -148,7 +148,7 @@ void http_set_header(struct http_request *request,
             *c = ' ';
         }
     }
-    if (*link == NULL) {
+    if (*link == nullptr) {
         *link = ARENA_NEW(request->arena, struct response_header, 1);
         (*link)->name = arena_strdup(request->arena, name);
     }
@@ -171,7 +171,7 @@ void http_remove_header(struct http_request *request, const char *name)
 {
     struct response_header **link = find_header(exchange_of(request), name);
 
-    if (*link != NULL) {
+    if (*link != nullptr) {
         *link = (*link)->next;
     }
 }
@@ -226,7 +226,7 @@ int http_respond_stream(struct http_request *request,
 
 void http_respond_chunked(struct http_request *request, unsigned status)
 {
-    http_respond(request, status, NULL, 0);
+    http_respond(request, status, nullptr, 0);
     exchange_of(request)->response_size = HTTP_SIZE_UNKNOWN;
 }
 
@@ -275,7 +275,7 @@ static ssize_t produce_body(void *context,
 {
     struct exchange *exchange = context;
 
-    if (exchange->output.size == 0 && exchange->read == NULL &&
+    if (exchange->output.size == 0 && exchange->read == nullptr &&
         is_handler_paused(exchange)) {
         resume_handler(exchange);
     }
@@ -284,7 +284,7 @@ static ssize_t produce_body(void *context,
 
         memcpy(buffer, piece.data, piece.size);
         size = piece.size;
-    } else if (exchange->read != NULL) {
+    } else if (exchange->read != nullptr) {
         size_t size_max = piece_size(exchange, offset);
 
         size = MIN(size, size_max);
@@ -313,23 +313,24 @@ static struct MHD_Response *create_stream(struct exchange *exchange)
 {
     uint64_t size = exchange->response_size;
 
-    if (exchange->read != NULL && size >= WIDE_STREAM_SIZE_MIN) {
+    if (exchange->read != nullptr && size >= WIDE_STREAM_SIZE_MIN) {
         struct MHD_Response *response =
             ++n_wide_streams <= WIDE_STREAMS_MAX
                 ? MHD_create_response_from_callback(size, WIDE_BLOCK_SIZE,
                                                     produce_body, exchange,
                                                     end_wide_stream)
-                : NULL;
+                : nullptr;
 
-        if (response != NULL) {
+        if (response != nullptr) {
             exchange->wide_since_ms = clock_mono_ms();
             return response;
         }
         n_wide_streams--;
     }
     return MHD_create_response_from_callback(
-        size, exchange->read != NULL ? STREAM_BLOCK_SIZE : CHUNKED_BLOCK_SIZE,
-        produce_body, exchange, NULL);
+        size,
+        exchange->read != nullptr ? STREAM_BLOCK_SIZE : CHUNKED_BLOCK_SIZE,
+        produce_body, exchange, nullptr);
 }
 
 static struct MHD_Response *create_response(struct exchange *exchange)
@@ -355,7 +356,7 @@ static struct MHD_Response *create_response(struct exchange *exchange)
  * on the connection, even if that fails. */
 static bool expects_continue_in_vain(const struct http_request *request)
 {
-    return request->body_size == 0 && http_header(request, "expect") != NULL;
+    return request->body_size == 0 && http_header(request, "expect") != nullptr;
 }
 
 static bool queue_response(struct exchange *exchange)
@@ -365,7 +366,7 @@ static bool queue_response(struct exchange *exchange)
     enum MHD_Result result;
 
     assert(status != 0);
-    if (response == NULL) {
+    if (response == nullptr) {
         return false;
     }
     if (connection_set_is_shedding(exchange->connection->set) ||
@@ -373,7 +374,7 @@ static bool queue_response(struct exchange *exchange)
         http_set_header(&exchange->request, "Connection", "close");
     }
     for (const struct response_header *header = exchange->headers;
-         header != NULL; header = header->next) {
+         header != nullptr; header = header->next) {
         (void)MHD_add_response_header(response, header->name, header->value);
     }
     result = MHD_queue_response(exchange->mhd, status, response);
@@ -393,7 +394,7 @@ struct header_list {
  * input buffer. RFC 9112, 5.2, allows refusing such a request. */
 static bool is_folded(const char *name, const char *value)
 {
-    return MHD_VERSION < 0x01000000 && value != NULL &&
+    return MHD_VERSION < 0x01000000 && value != nullptr &&
            (uintptr_t)value < (uintptr_t)name;
 }
 
@@ -408,7 +409,7 @@ static enum MHD_Result add_request_header(void *context,
     (void)kind;
     list->has_folded_line |= is_folded(name, value);
     list->headers[list->n++] =
-        head_make_header(list->arena, name, value != NULL ? value : "");
+        head_make_header(list->arena, name, value != nullptr ? value : "");
     return MHD_YES;
 }
 
@@ -427,8 +428,8 @@ static void read_head(struct exchange *exchange,
 {
     struct http_request *request = &exchange->request;
     struct header_list list = { .arena = request->arena };
-    int n =
-        MHD_get_connection_values(exchange->mhd, MHD_HEADER_KIND, NULL, NULL);
+    int n = MHD_get_connection_values(exchange->mhd, MHD_HEADER_KIND, nullptr,
+                                      nullptr);
 
     list.headers = ARENA_NEW(request->arena, struct http_header, n);
     (void)MHD_get_connection_values(exchange->mhd, MHD_HEADER_KIND,
@@ -462,7 +463,8 @@ static bool should_abandon_input(const struct http_request *request)
 {
     return request->flaw != HTTP_FLAW_NONE ||
            request->body_size > DISCARD_SIZE_MAX ||
-           (request->body_size > 0 && http_header(request, "expect") != NULL);
+           (request->body_size > 0 &&
+            http_header(request, "expect") != nullptr);
 }
 
 static bool start_handler(struct exchange *exchange,
@@ -488,7 +490,7 @@ bool exchange_advance(struct exchange *exchange,
                       const void *data,
                       size_t size)
 {
-    if (exchange->request.method == NULL) {
+    if (exchange->request.method == nullptr) {
         return start_handler(exchange, method, version);
     }
     if (exchange->request.status == 0) {
@@ -505,8 +507,8 @@ static const char *tls_version(struct MHD_Connection *mhd)
     const union MHD_ConnectionInfo *info =
         MHD_get_connection_info(mhd, MHD_CONNECTION_INFO_PROTOCOL);
 
-    if (info == NULL) {
-        return NULL;
+    if (info == nullptr) {
+        return nullptr;
     }
     return info->protocol == GNUTLS_TLS1_2 ? "1.2" : "1.3";
 }
@@ -521,7 +523,7 @@ struct exchange *exchange_new(const struct http_server_config *config,
     struct arena arena = { 0 };
     struct exchange *exchange = ARENA_NEW(&arena, struct exchange, 1);
 
-    assert(info != NULL);
+    assert(info != nullptr);
     exchange->arena = arena;
     exchange->config = config;
     exchange->mhd = mhd;
@@ -529,7 +531,7 @@ struct exchange *exchange_new(const struct http_server_config *config,
     exchange->request.arena = &exchange->arena;
     exchange->request.connection = connection;
     exchange->request.peer = info->client_addr;
-    exchange->request.is_tls = config->tls_key != NULL;
+    exchange->request.is_tls = config->tls_key != nullptr;
     exchange->request.tls_version = tls_version(mhd);
     exchange->target_end = (uintptr_t)(target + strlen(target));
     head_set_target(&exchange->request, target);

@@ -47,7 +47,7 @@ const char *http_header(const struct http_request *request, const char *name)
             return request->headers[i].value;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 bool http_is_header_name(const char *name)
@@ -71,7 +71,7 @@ static enum http_flaw check_headers(const struct http_request *request)
         const struct http_header *header = &request->headers[i];
 
         if (!http_is_header_name(header->name) ||
-            strchr(header->value, '\r') != NULL) {
+            strchr(header->value, '\r') != nullptr) {
             return HTTP_FLAW_HEADER;
         }
         size += strlen(header->name) + strlen(header->value) + strlen(": \r\n");
@@ -104,11 +104,11 @@ void head_check(struct http_request *request)
     if (request->flaw != HTTP_FLAW_NONE) {
         return;
     }
-    if (encoding != NULL && strcasecmp(encoding, "chunked") == 0) {
+    if (encoding != nullptr && strcasecmp(encoding, "chunked") == 0) {
         request->body_size = HTTP_SIZE_UNKNOWN;
-    } else if (length != NULL && is_length(length)) {
-        request->body_size = strtoull(length, NULL, 10);
-    } else if (encoding != NULL || length != NULL) {
+    } else if (length != nullptr && is_length(length)) {
+        request->body_size = strtoull(length, nullptr, 10);
+    } else if (encoding != nullptr || length != nullptr) {
         request->flaw = HTTP_FLAW_FRAMING;
     }
 }
@@ -128,7 +128,7 @@ static const char *const list_headers[] = {
     "x-amz-grant-write-acp",
     "x-forwarded-for",
     "x-forwarded-proto",
-    NULL,
+    nullptr,
 };
 
 /* Join the repeats of the first header to it, and return the new count. */

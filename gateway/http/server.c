@@ -38,14 +38,14 @@ static void on_connection(void *context,
 {
     struct http_server *server = context;
     const union MHD_ConnectionInfo *info;
-    struct connection *connection = NULL;
+    struct connection *connection = nullptr;
 
     if (event == MHD_CONNECTION_NOTIFY_CLOSED) {
         connection_free(*state);
         return;
     }
     info = MHD_get_connection_info(mhd, MHD_CONNECTION_INFO_CONNECTION_FD);
-    assert(info != NULL);
+    assert(info != nullptr);
     if (connection_new(&server->connections, info->connect_fd, &connection) !=
         0) {
         (void)shutdown(info->connect_fd, SHUT_RDWR);
@@ -63,8 +63,9 @@ static void *on_request_line(void *context,
     const union MHD_ConnectionInfo *info =
         MHD_get_connection_info(mhd, MHD_CONNECTION_INFO_SOCKET_CONTEXT);
 
-    if (info == NULL || info->socket_context == NULL || target == NULL) {
-        return NULL;
+    if (info == nullptr || info->socket_context == nullptr ||
+        target == nullptr) {
+        return nullptr;
     }
     return exchange_new(&server->config, mhd, info->socket_context, target);
 }
@@ -86,7 +87,7 @@ static enum MHD_Result on_input(void *context,
     (void)mhd;
     (void)path;
     *data_size = 0;
-    return *state != NULL &&
+    return *state != nullptr &&
                    exchange_advance(*state, method, version, data, size)
                ? MHD_YES
                : MHD_NO;
@@ -100,9 +101,9 @@ static void on_request_end(void *context,
 {
     (void)context;
     (void)mhd;
-    if (*state != NULL) {
+    if (*state != nullptr) {
         exchange_finish(*state, reason == MHD_REQUEST_TERMINATED_COMPLETED_OK);
-        *state = NULL;
+        *state = nullptr;
     }
 }
 
@@ -129,7 +130,7 @@ static void on_accept(void *context,
 static int start_daemon(struct http_server *server, struct errmsg *msg)
 {
     const struct http_server_config *config = &server->config;
-    bool has_tls = config->tls_key != NULL;
+    bool has_tls = config->tls_key != nullptr;
     unsigned flags = MHD_USE_THREAD_PER_CONNECTION |
                      MHD_USE_POLL_INTERNAL_THREAD | MHD_USE_ITC |
                      MHD_USE_NO_LISTEN_SOCKET | MHD_USE_ERROR_LOG |
@@ -137,12 +138,12 @@ static int start_daemon(struct http_server *server, struct errmsg *msg)
 
     /* Without TLS, the list of options ends before the key. */
     server->daemon = MHD_start_daemon(
-        flags, 0, NULL, NULL, on_input, NULL,
+        flags, 0, nullptr, nullptr, on_input, nullptr,
         /* clang-format off */
-        MHD_OPTION_EXTERNAL_LOGGER, on_log, NULL,
+        MHD_OPTION_EXTERNAL_LOGGER, on_log, nullptr,
         MHD_OPTION_NOTIFY_CONNECTION, on_connection, server,
         MHD_OPTION_URI_LOG_CALLBACK, on_request_line, server,
-        MHD_OPTION_NOTIFY_COMPLETED, on_request_end, NULL,
+        MHD_OPTION_NOTIFY_COMPLETED, on_request_end, nullptr,
         MHD_OPTION_CONNECTION_LIMIT, UINT_MAX, /* the listener applies it */
         MHD_OPTION_CONNECTION_MEMORY_LIMIT, (size_t)BUFFER_SIZE,
         MHD_OPTION_THREAD_STACK_SIZE, (size_t)THREAD_STACK_SIZE,
@@ -151,7 +152,7 @@ static int start_daemon(struct http_server *server, struct errmsg *msg)
         MHD_OPTION_HTTPS_PRIORITIES, TLS_PRIORITIES,
         /* clang-format on */
         MHD_OPTION_END);
-    if (server->daemon != NULL) {
+    if (server->daemon != nullptr) {
         return 0;
     }
     errmsg_set(msg, "cannot start the HTTP server%s",
@@ -168,7 +169,7 @@ int http_server_new(const struct http_server_config *config,
     struct http_server *server = calloc(1, sizeof *server);
     int rc;
 
-    if (server == NULL) {
+    if (server == nullptr) {
         errmsg_set(msg, "%s", err_text(ENOMEM));
         return -ENOMEM;
     }
@@ -199,11 +200,11 @@ fail:
 
 void http_server_free(struct http_server *server)
 {
-    if (server == NULL) {
+    if (server == nullptr) {
         return;
     }
     http_server_drain(server);
-    if (server->daemon != NULL) {
+    if (server->daemon != nullptr) {
         MHD_stop_daemon(server->daemon);
     }
     connection_set_close(&server->connections);

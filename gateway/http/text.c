@@ -55,7 +55,7 @@ void text_printf(struct text *text, const char *format, ...)
 
 const char *text_get(const struct text *text)
 {
-    return text->data != NULL ? text->data : "";
+    return text->data != nullptr ? text->data : "";
 }
 
 char *text_lower(struct arena *arena, const char *string)
@@ -73,7 +73,7 @@ char *text_trim(struct arena *arena, const char *string, const char *ignored)
     const char *start = string + strspn(string, ignored);
     size_t size = strlen(start);
 
-    while (size > 0 && strchr(ignored, start[size - 1]) != NULL) {
+    while (size > 0 && strchr(ignored, start[size - 1]) != nullptr) {
         size--;
     }
     return arena_copy(arena, start, size);

@@ -26,7 +26,7 @@ enum s3_error handle_get_bucket_lifecycle(struct s3_request *request)
         request->bucket->settings->lifecycle;
     struct xml_writer xml;
 
-    if (lifecycle == NULL) {
+    if (lifecycle == nullptr) {
         return S3_NO_SUCH_LIFECYCLE_CONFIGURATION;
     }
     set_transition_header(request, lifecycle);
@@ -75,7 +75,7 @@ enum s3_error handle_put_bucket_lifecycle(struct s3_request *request)
 
 enum s3_error handle_delete_bucket_lifecycle(struct s3_request *request)
 {
-    enum s3_error error = access_update_bucket(request, set_rules, NULL);
+    enum s3_error error = access_update_bucket(request, set_rules, nullptr);
 
     return error == S3_OK ? s3_reply_empty(request, 204) : error;
 }

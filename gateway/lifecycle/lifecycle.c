@@ -38,7 +38,7 @@ static bool is_due(const struct pass *pass)
 {
     const Gabion__S3__Lifecycle *stored = pass->bucket->settings->lifecycle;
 
-    return stored != NULL &&
+    return stored != nullptr &&
            (stored->phase < PASS_DONE ||
             stored->pass_s / pass->day_s != pass->now_s / pass->day_s);
 }
@@ -169,7 +169,7 @@ static void visit_bucket(struct lifecycle *lifecycle, const char *name)
     if (error == S3_OK) {
         unpin_bucket(&lifecycle->unpin, pass.bucket);
     }
-    if (error == S3_OK && pass.bucket->settings->lifecycle != NULL &&
+    if (error == S3_OK && pass.bucket->settings->lifecycle != nullptr &&
         !store_is_mirrored(pass.store, pass.bucket->info.ino) &&
         fs_expiry_time(pass.store->client, &now_ns) == 0) {
         pass.now_s = now_ns / NS_PER_S;
@@ -195,7 +195,7 @@ static int64_t run_round(void *context)
     lifecycle->has_more = false;
     unpin_begin_round(&lifecycle->unpin);
     while (rc == 0 && !worker_is_stopping(&lifecycle->worker) &&
-           (entry = dir_scan_next(&scan)) != NULL) {
+           (entry = dir_scan_next(&scan)) != nullptr) {
         visit_bucket(lifecycle, entry->name);
     }
     rc = dir_scan_close(&scan, rc);
@@ -218,7 +218,7 @@ int lifecycle_start(struct store *store,
     int rc;
 
     assert(day_ms > 0);
-    if (lifecycle == NULL) {
+    if (lifecycle == nullptr) {
         return -ENOMEM;
     }
     lifecycle->store = store;
@@ -240,7 +240,7 @@ int lifecycle_start(struct store *store,
 
 void lifecycle_stop(struct lifecycle *lifecycle)
 {
-    if (lifecycle != NULL) {
+    if (lifecycle != nullptr) {
         worker_stop(&lifecycle->worker);
         unpin_close(&lifecycle->unpin);
         free(lifecycle);

@@ -54,7 +54,7 @@ bool pass_has_rules_of(const struct pass *pass, const struct bucket *bucket)
 {
     const Gabion__S3__Lifecycle *rules = bucket->settings->lifecycle;
 
-    return bucket->info.ino == pass->bucket->info.ino && rules != NULL &&
+    return bucket->info.ino == pass->bucket->info.ino && rules != nullptr &&
            rules->generation == rules_of(pass)->generation;
 }
 
@@ -97,7 +97,7 @@ static bool covers_phase(const Gabion__S3__LifecycleRule *rule,
 static const char *next_covered(const struct pass *pass, const char *key)
 {
     const Gabion__S3__Lifecycle *rules = rules_of(pass);
-    const char *next = NULL;
+    const char *next = nullptr;
 
     for (size_t i = 0; i < rules->n_rules; i++) {
         const char *prefix = rules->rules[i]->prefix;
@@ -109,7 +109,7 @@ static const char *next_covered(const struct pass *pass, const char *key)
         if (order == 0) {
             return key;
         }
-        next = next == NULL || strcmp(prefix, next) < 0 ? prefix : next;
+        next = next == nullptr || strcmp(prefix, next) < 0 ? prefix : next;
     }
     return next;
 }
@@ -119,8 +119,8 @@ static const char *next_covered(const struct pass *pass, const char *key)
 static bool move_to(struct pass *pass, const char *item)
 {
     (void)snprintf(pass->cursor, sizeof pass->cursor, "%s",
-                   item != NULL ? item : "");
-    if (item == NULL) {
+                   item != nullptr ? item : "");
+    if (item == nullptr) {
         pass->phase++;
         return false;
     }
@@ -218,7 +218,7 @@ static enum s3_error expire(struct pass *pass,
     struct s3_request request = pass_request(pass, &arena);
     enum s3_error error = S3_OK;
 
-    if (key_defect(subject->key) == NULL &&
+    if (key_defect(subject->key) == nullptr &&
         (key_is_folder(subject->key) || is_due(pass, subject))) {
         error = count(pass, &arena, subject->key,
                       delete_if_due(pass, &request, *subject, version_id));
@@ -282,10 +282,10 @@ static enum s3_error move(struct pass *pass,
     enum s3_error error = S3_OK;
 
     if (next_class(pass, subject, listed) != 0 &&
-        key_defect(subject->key) == NULL) {
+        key_defect(subject->key) == nullptr) {
         error = move_if_due(
             pass, &request, *subject,
-            subject->kind == EXPIRATION_CURRENT ? NULL : listed->version_id);
+            subject->kind == EXPIRATION_CURRENT ? nullptr : listed->version_id);
     }
     error = error != S3_OK ? count(pass, &arena, subject->key, error) : S3_OK;
     arena_close(&arena);
@@ -306,7 +306,8 @@ static enum s3_error walk_current(struct pass *pass, struct key_walk *walk)
         if (rc != 0) {
             return s3_error_from_errno(rc);
         }
-        subject.key = entry.key != NULL ? next_covered(pass, entry.key) : NULL;
+        subject.key =
+            entry.key != nullptr ? next_covered(pass, entry.key) : nullptr;
         if (!move_to(pass, subject.key)) {
             break;
         }
@@ -317,7 +318,7 @@ static enum s3_error walk_current(struct pass *pass, struct key_walk *walk)
         subject.since_ns = MIN(entry.info->mtime_ns, entry.info->ctime_ns);
         subject.size = entry.info->size;
         pass->n_examined++;
-        error = expire(pass, &subject, NULL);
+        error = expire(pass, &subject, nullptr);
         if (error == S3_OK &&
             expiration_find_class(rules_of(pass), pass->day_s, pass->now_s,
                                   &subject) != 0 &&
@@ -337,7 +338,7 @@ static enum s3_error scan_current(struct pass *pass)
         .hidden = STORE_RESERVED_NAME,
         .n_wanted = FS_LIST_LIMIT_MAX,
     };
-    struct key_walk *walk = NULL;
+    struct key_walk *walk = nullptr;
     int rc = key_walk_new(&config, &walk);
     enum s3_error error =
         rc == 0 ? walk_current(pass, walk) : s3_error_from_errno(rc);
@@ -385,8 +386,8 @@ static enum s3_error visit_entry(struct pass *pass,
     enum s3_error error;
 
     versions->n_read++;
-    if (history_is_hidden(entry,
-                          versions->has_current ? &versions->current : NULL)) {
+    if (history_is_hidden(entry, versions->has_current ? &versions->current
+                                                       : nullptr)) {
         return S3_OK;
     }
     versions->successor_ns = MIN(object->mtime_ns, object->info.ctime_ns);
@@ -412,7 +413,7 @@ static enum s3_error visit_versions(struct pass *pass,
     uint64_t n_before = pass->n_expired;
     enum s3_error error = S3_OK;
 
-    while (error == S3_OK && *entry != NULL &&
+    while (error == S3_OK && *entry != nullptr &&
            strcmp((*entry)->key, versions->key) == 0) {
         error = worker_is_stopping(pass->worker)
                     ? S3_SERVICE_UNAVAILABLE
@@ -472,7 +473,8 @@ static enum s3_error scan_history(struct pass *pass)
     enum s3_error error = seek(history, pass->cursor, &entry);
 
     while (error == S3_OK) {
-        const char *key = entry != NULL ? next_covered(pass, entry->key) : NULL;
+        const char *key =
+            entry != nullptr ? next_covered(pass, entry->key) : nullptr;
 
         if (!move_to(pass, key)) {
             break;
@@ -499,12 +501,12 @@ static enum s3_error abort_if_due(const struct pass *pass,
     struct expiration_subject subject = { .kind = EXPIRATION_UPLOAD };
     struct s3_request request = pass_request(pass, arena);
     struct client *client = pass->store->client;
-    struct fs_mutex *mutex = NULL;
+    struct fs_mutex *mutex = nullptr;
     struct upload upload;
     enum s3_error error;
     int rc = upload_read(arena, client, name, &upload);
 
-    if (rc != 0 || upload.record == NULL) {
+    if (rc != 0 || upload.record == nullptr) {
         return upload_outcome(rc != 0 ? rc : -ENOENT);
     }
     subject.key = upload.record->key;
@@ -526,14 +528,14 @@ static enum s3_error abort_if_due(const struct pass *pass,
 static enum s3_error scan_uploads(struct pass *pass)
 {
     struct dir_scan scan = { .client = pass->store->client };
-    const struct fs_list_entry *entry = NULL;
+    const struct fs_list_entry *entry = nullptr;
     enum s3_error error = S3_OK;
     int rc = bucket_find_reserved(pass->store, pass->bucket->info.ino,
                                   UPLOAD_DIRS_NAME, &scan.directory);
 
     dir_scan_seek(&scan, pass->cursor);
     while (rc == 0 && error == S3_OK &&
-           (entry = dir_scan_next(&scan)) != NULL &&
+           (entry = dir_scan_next(&scan)) != nullptr &&
            move_to(pass, entry->name)) {
         struct fs_name name = { scan.directory, entry->name };
         struct arena arena = { 0 };
@@ -543,8 +545,8 @@ static enum s3_error scan_uploads(struct pass *pass)
             count(pass, &arena, entry->name, abort_if_due(pass, &arena, name));
         arena_close(&arena);
     }
-    if (entry == NULL) {
-        (void)move_to(pass, NULL);
+    if (entry == nullptr) {
+        (void)move_to(pass, nullptr);
     }
     rc = dir_scan_close(&scan, rc);
     return error != S3_OK || rc == -ENOENT ? error : s3_error_from_errno(rc);
@@ -566,10 +568,10 @@ enum s3_error pass_advance(struct pass *pass)
     /* A scan that leaves the phase as it is has ended the step. */
     for (enum pass_phase phase = pass->phase;
          error == S3_OK && phase == pass->phase && phase < PASS_DONE; phase++) {
-        if (next_covered(pass, "") != NULL) {
+        if (next_covered(pass, "") != nullptr) {
             error = scans[phase](pass);
         } else {
-            (void)move_to(pass, NULL);
+            (void)move_to(pass, nullptr);
         }
     }
     return error;

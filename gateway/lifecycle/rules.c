@@ -58,7 +58,7 @@ static uint64_t get_number(struct parser *parser,
     const char *text = xml_child_text(parent, name);
     uint64_t number = 0;
 
-    if (text == NULL) {
+    if (text == nullptr) {
         refuse(parser, S3_MALFORMED_XML, name, "is missing");
     } else if (!decimal_parse(text, max, &number) || number < min) {
         refuse(parser, S3_INVALID_ARGUMENT, name,
@@ -79,7 +79,7 @@ static void parse_prefix(struct parser *parser, const struct xml_node *parent)
 {
     const char *prefix = xml_child_text(parent, "Prefix");
 
-    if (prefix == NULL) {
+    if (prefix == nullptr) {
         return;
     }
     if (strlen(prefix) > S3_KEY_SIZE_MAX) {
@@ -95,7 +95,7 @@ static void parse_tag(struct parser *parser, const struct xml_node *tag)
     const char *key = xml_child_text(tag, "Key");
     const char *value = xml_child_text(tag, "Value");
 
-    if (key == NULL || key[0] == '\0') {
+    if (key == nullptr || key[0] == '\0') {
         refuse(parser, S3_MALFORMED_XML, "Tag", "needs a Key");
         return;
     }
@@ -105,7 +105,7 @@ static void parse_tag(struct parser *parser, const struct xml_node *tag)
         }
     }
     rule->tags[rule->n_tags++] = annotation_new_pair(
-        parser->request->arena, key, value != NULL ? value : "");
+        parser->request->arena, key, value != nullptr ? value : "");
 }
 
 /* `parent` is a Filter or its And. */
@@ -116,10 +116,10 @@ static void parse_conditions(struct parser *parser,
     size_t n_tags = xml_count(parent, "Tag");
 
     parse_prefix(parser, parent);
-    if (xml_child(parent, GREATER) != NULL) {
+    if (xml_child(parent, GREATER) != nullptr) {
         rule->size_min = get_number(parser, parent, GREATER, 0, INT64_MAX) + 1;
     }
-    if (xml_child(parent, LESS) != NULL) {
+    if (xml_child(parent, LESS) != nullptr) {
         rule->size_below =
             get_number(parser, parent, LESS,
                        rule->size_min > 0 ? rule->size_min : 1, INT64_MAX);
@@ -130,7 +130,7 @@ static void parse_conditions(struct parser *parser,
         return;
     }
     rule->tags = ARENA_NEW(parser->request->arena, Gabion__S3__Pair *, n_tags);
-    for (const struct xml_node *tag = xml_child(parent, "Tag"); tag != NULL;
+    for (const struct xml_node *tag = xml_child(parent, "Tag"); tag != nullptr;
          tag = xml_next(tag)) {
         parse_tag(parser, tag);
     }
@@ -144,16 +144,16 @@ static void parse_filter(struct parser *parser, const struct xml_node *filter)
         refuse(parser, S3_MALFORMED_XML, "Rule",
                "cannot have both Prefix and Filter");
     }
-    if (filter->children != NULL && filter->children->next != NULL) {
+    if (filter->children != nullptr && filter->children->next != nullptr) {
         refuse(parser, S3_MALFORMED_XML, "Filter",
                "needs And around several conditions");
     }
-    if (all != NULL && all->children == NULL) {
+    if (all != nullptr && all->children == nullptr) {
         refuse(parser, S3_MALFORMED_XML, "And", "needs a condition");
     }
     parser->rule->has_filter = true;
-    parser->rule->has_and = all != NULL;
-    parse_conditions(parser, all != NULL ? all : filter);
+    parser->rule->has_and = all != nullptr;
+    parse_conditions(parser, all != nullptr ? all : filter);
 }
 
 static int64_t parse_date(struct parser *parser, const char *text)
@@ -174,21 +174,21 @@ static void parse_expiration(struct parser *parser, const struct xml_node *node)
     const char *date = xml_child_text(node, "Date");
     const char *marker = xml_child_text(node, MARKER);
 
-    if (xml_child(node, "Days") != NULL) {
+    if (xml_child(node, "Days") != nullptr) {
         rule->days = get_days(parser, node, "Days");
     }
-    if (date != NULL) {
+    if (date != nullptr) {
         rule->date_s = parse_date(parser, date);
     }
-    if (marker != NULL) {
+    if (marker != nullptr) {
         rule->has_marker_setting = true;
         rule->expires_markers = strcmp(marker, "true") == 0;
         if (!rule->expires_markers && strcmp(marker, "false") != 0) {
             refuse(parser, S3_MALFORMED_XML, MARKER, "must be true or false");
         }
     }
-    if (node->children == NULL ||
-        (rule->days != 0) + (date != NULL) + rule->expires_markers > 1) {
+    if (node->children == nullptr ||
+        (rule->days != 0) + (date != nullptr) + rule->expires_markers > 1) {
         refuse(parser, S3_MALFORMED_XML, "Expiration",
                "needs one of Days, Date and " MARKER);
     }
@@ -197,7 +197,7 @@ static void parse_expiration(struct parser *parser, const struct xml_node *node)
 static void parse_noncurrent(struct parser *parser, const struct xml_node *node)
 {
     parser->rule->noncurrent_days = get_days(parser, node, "NoncurrentDays");
-    if (xml_child(node, NEWER) != NULL) {
+    if (xml_child(node, NEWER) != nullptr) {
         parser->rule->n_newer_versions =
             (uint32_t)get_number(parser, node, NEWER, 0, NEWER_VERSIONS_MAX);
     }
@@ -222,24 +222,24 @@ static void parse_transition(struct parser *parser,
     const char *date = xml_child_text(node, "Date");
     const Gabion__S3__LifecycleRule *rule = parser->rule;
 
-    if (name != NULL && parser->error == S3_OK) {
-        parser->error = storage_class_parse(parser->request, name, NULL,
+    if (name != nullptr && parser->error == S3_OK) {
+        parser->error = storage_class_parse(parser->request, name, nullptr,
                                             &transition->storage_class);
     }
     if (transition->storage_class == STORAGE_CLASS_STANDARD) {
         refuse(parser, S3_INVALID_STORAGE_CLASS, node->name,
                "needs a StorageClass other than STANDARD");
     }
-    if (date == NULL) {
+    if (date == nullptr) {
         transition->days = (uint32_t)get_number(
             parser, node, days_names[transition->is_noncurrent], 0, INT32_MAX);
-    } else if (xml_child(node, "Days") == NULL) {
+    } else if (xml_child(node, "Days") == nullptr) {
         transition->date_s = parse_date(parser, date);
     } else {
         refuse(parser, S3_MALFORMED_XML, node->name,
                "needs either Days or Date");
     }
-    if (xml_child(node, NEWER) != NULL) {
+    if (xml_child(node, NEWER) != nullptr) {
         transition->n_newer_versions =
             (uint32_t)get_number(parser, node, NEWER, 0, NEWER_VERSIONS_MAX);
     }
@@ -264,7 +264,7 @@ static void parse_transitions(struct parser *parser,
     for (int i = 0; i < 2; i++) {
         for (const struct xml_node *node =
                  xml_child(parent, transition_names[i]);
-             node != NULL && parser->error == S3_OK; node = xml_next(node)) {
+             node != nullptr && parser->error == S3_OK; node = xml_next(node)) {
             Gabion__S3__Transition *added =
                 ARENA_NEW(arena, Gabion__S3__Transition, 1);
 
@@ -284,17 +284,17 @@ static void parse_actions(struct parser *parser, const struct xml_node *node)
     const struct xml_node *uploads = xml_child(node, ABORT);
 
     parse_transitions(parser, node);
-    if (expiration == NULL && noncurrent == NULL && uploads == NULL &&
+    if (expiration == nullptr && noncurrent == nullptr && uploads == nullptr &&
         parser->rule->n_transitions == 0) {
         refuse(parser, S3_INVALID_REQUEST, "Rule", "needs at least one action");
     }
-    if (expiration != NULL) {
+    if (expiration != nullptr) {
         parse_expiration(parser, expiration);
     }
-    if (noncurrent != NULL) {
+    if (noncurrent != nullptr) {
         parse_noncurrent(parser, noncurrent);
     }
-    if (uploads != NULL) {
+    if (uploads != nullptr) {
         parse_abort(parser, uploads);
     }
     if (parser->rule->expires_markers && parser->rule->n_tags > 0) {
@@ -308,18 +308,18 @@ static void parse_rule(struct parser *parser, const struct xml_node *node)
     const struct xml_node *filter = xml_child(node, "Filter");
     const char *status = xml_child_text(node, "Status");
 
-    if (status != NULL && strcmp(status, "Enabled") == 0) {
+    if (status != nullptr && strcmp(status, "Enabled") == 0) {
         parser->rule->is_enabled = true;
-    } else if (status == NULL || strcmp(status, "Disabled") != 0) {
+    } else if (status == nullptr || strcmp(status, "Disabled") != 0) {
         refuse(parser, S3_MALFORMED_XML, "Status",
                "must be Enabled or Disabled");
     }
     parse_prefix(parser, node);
-    if (filter != NULL) {
+    if (filter != nullptr) {
         parse_filter(parser, filter);
     }
     parse_actions(parser, node);
-    if (filter == NULL && !parser->rule->has_prefix) {
+    if (filter == nullptr && !parser->rule->has_prefix) {
         refuse(parser, S3_MALFORMED_XML, "Rule",
                "needs a Filter or a Prefix; an empty one selects all keys");
     }
@@ -333,7 +333,7 @@ static void parse_id(struct parser *parser,
     struct arena *arena = parser->request->arena;
     const char *id = xml_child_text(node, "ID");
 
-    if (id == NULL || id[0] == '\0') {
+    if (id == nullptr || id[0] == '\0') {
         id = arena_printf(arena, "%016" PRIx64,
                           lifecycle->generation + lifecycle->n_rules);
     }
@@ -353,8 +353,8 @@ enum s3_error rules_parse_minimum(struct s3_request *request,
                                   Gabion__S3__Lifecycle *lifecycle)
 {
     lifecycle->is_minimum_by_class =
-        value != NULL && strcmp(value, RULES_MINIMUM_BY_CLASS) == 0;
-    if (value == NULL || lifecycle->is_minimum_by_class ||
+        value != nullptr && strcmp(value, RULES_MINIMUM_BY_CLASS) == 0;
+    if (value == nullptr || lifecycle->is_minimum_by_class ||
         strcmp(value, RULES_MINIMUM_DEFAULT) == 0) {
         return S3_OK;
     }
@@ -378,7 +378,7 @@ enum s3_error rules_parse(struct s3_request *request,
     lifecycle->rules =
         ARENA_NEW(request->arena, Gabion__S3__LifecycleRule *, n_rules);
     for (const struct xml_node *node = xml_child(root, "Rule");
-         node != NULL && parser.error == S3_OK; node = xml_next(node)) {
+         node != nullptr && parser.error == S3_OK; node = xml_next(node)) {
         parser.rule = ARENA_NEW(request->arena, Gabion__S3__LifecycleRule, 1);
         gabion__s3__lifecycle_rule__init(parser.rule);
         parse_rule(&parser, node);
@@ -414,7 +414,7 @@ static void write_filter(struct xml_writer *xml,
     if (rule->has_and) {
         xml_open(xml, "And");
     }
-    xml_add(xml, "Prefix", rule->has_prefix ? rule->prefix : NULL);
+    xml_add(xml, "Prefix", rule->has_prefix ? rule->prefix : nullptr);
     for (size_t i = 0; i < rule->n_tags; i++) {
         xml_open(xml, "Tag");
         xml_add(xml, "Key", rule->tags[i]->name);

@@ -62,7 +62,7 @@ static int scan_entries(struct sweep *sweep,
     int rc = 0;
 
     *ret_is_needed = false;
-    while (rc == 0 && (entry = dir_scan_next(&scan)) != NULL) {
+    while (rc == 0 && (entry = dir_scan_next(&scan)) != nullptr) {
         struct fs_info child = entry->info;
 
         if (worker_is_stopping(sweep->worker)) {
@@ -149,12 +149,12 @@ void unpin_bucket(struct unpin *unpin, const struct bucket *bucket)
     unpin->has_pinned_bucket = true;
     /* Without object lock, it is above the buckets of another gateway, whose
      * changes hold other mutexes. */
-    if (bucket->settings->object_lock == NULL ||
-        hash_table_find(&unpin->pauses, hash) != NULL) {
+    if (bucket->settings->object_lock == nullptr ||
+        hash_table_find(&unpin->pauses, hash) != nullptr) {
         return;
     }
     pause = malloc(sizeof *pause);
-    if (pause != NULL) {
+    if (pause != nullptr) {
         int64_t pause_ms = run_sweep(unpin, bucket->info.ino, true);
 
         pause->until_ms = clock_mono_ms() + pause_ms;

@@ -17,7 +17,7 @@ enum s3_error bucket_lock_parse_new(struct s3_request *request,
     static const char header[] = "x-amz-bucket-object-lock-enabled";
     const char *value = s3_header(request, header);
 
-    if (value == NULL || strcasecmp(value, "false") == 0) {
+    if (value == nullptr || strcasecmp(value, "false") == 0) {
         return S3_OK;
     }
     if (strcasecmp(value, "true") != 0) {
@@ -36,7 +36,7 @@ enum s3_error handle_get_object_lock_configuration(struct s3_request *request)
     const Gabion__S3__ObjectLock *lock = request->bucket->settings->object_lock;
     struct xml_writer xml;
 
-    if (lock == NULL) {
+    if (lock == nullptr) {
         return S3_OBJECT_LOCK_CONFIGURATION_NOT_FOUND;
     }
     xml_begin(&xml, request->arena, "ObjectLockConfiguration");
@@ -79,20 +79,21 @@ static enum s3_error parse_configuration(struct s3_request *request,
     const char *days = xml_child_text(retention, "Days");
     const char *years = xml_child_text(retention, "Years");
 
-    if (status == NULL || strcmp(status, "Enabled") != 0) {
+    if (status == nullptr || strcmp(status, "Enabled") != 0) {
         return s3_fail(request, S3_MALFORMED_XML,
                        "ObjectLockEnabled must be Enabled.");
     }
-    if (rule == NULL) {
+    if (rule == nullptr) {
         return S3_OK;
     }
     lock->mode = retention_parse_mode(xml_child_text(retention, "Mode"));
-    if (lock->mode == FS_RETENTION_NONE || (days == NULL) == (years == NULL)) {
+    if (lock->mode == FS_RETENTION_NONE ||
+        (days == nullptr) == (years == nullptr)) {
         return s3_fail(request, S3_MALFORMED_XML,
                        "A DefaultRetention needs the Mode GOVERNANCE or "
                        "COMPLIANCE, and either Days or Years.");
     }
-    return days != NULL
+    return days != nullptr
                ? parse_period(request, days, BUCKET_LOCK_DAYS_MAX, &lock->days)
                : parse_period(request, years, BUCKET_LOCK_YEARS_MAX,
                               &lock->years);
@@ -116,7 +117,7 @@ static enum s3_error set_configuration(struct s3_request *request,
                        "Enable versioning before object lock.");
     }
     bucket->settings->object_lock = &wanted->lock;
-    return had_default ? S3_OK : wanted->mark(request, bucket, NULL);
+    return had_default ? S3_OK : wanted->mark(request, bucket, nullptr);
 }
 
 enum s3_error put_object_lock_configuration(struct s3_request *request,

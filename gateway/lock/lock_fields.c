@@ -31,7 +31,7 @@ enum s3_error lock_fields_parse_date(struct s3_request *request,
 
 enum s3_error lock_fields_check_bucket(struct s3_request *request)
 {
-    if (request->bucket->settings->object_lock == NULL) {
+    if (request->bucket->settings->object_lock == nullptr) {
         return s3_fail(request, S3_INVALID_REQUEST,
                        "Bucket is missing Object Lock Configuration");
     }
@@ -73,21 +73,21 @@ enum s3_error lock_fields_parse_put(struct s3_request *request, struct put *put)
     }
     lock->mode = retention_parse_mode(mode);
     lock->hold = retention_parse_hold(hold);
-    if ((mode == NULL) != (date == NULL)) {
+    if ((mode == nullptr) != (date == nullptr)) {
         return s3_fail(request, S3_INVALID_ARGUMENT,
                        "%s and %s must be sent together.", MODE_HEADER,
                        DATE_HEADER);
     }
-    if (mode != NULL && lock->mode == FS_RETENTION_NONE) {
+    if (mode != nullptr && lock->mode == FS_RETENTION_NONE) {
         return s3_fail(request, S3_INVALID_ARGUMENT,
                        "The mode must be GOVERNANCE or COMPLIANCE, not '%s'.",
                        mode);
     }
-    if (hold != NULL && lock->hold == FS_HOLD_UNSET) {
+    if (hold != nullptr && lock->hold == FS_HOLD_UNSET) {
         return s3_fail(request, S3_INVALID_ARGUMENT,
                        "The legal hold must be ON or OFF, not '%s'.", hold);
     }
-    if (date != NULL) {
+    if (date != nullptr) {
         error = lock_fields_parse_date(request, date, &lock->until_ms);
     }
     put->retention = *lock;
@@ -99,9 +99,9 @@ bool lock_fields_bypasses(struct s3_request *request, struct object_name name)
 {
     const char *value = s3_header(request, "x-amz-bypass-governance-retention");
 
-    return value != NULL && strcasecmp(value, "true") == 0 &&
+    return value != nullptr && strcasecmp(value, "true") == 0 &&
            access_allows(request, S3_OP_BYPASS_GOVERNANCE_RETENTION, name,
-                         NULL);
+                         nullptr);
 }
 
 void lock_fields_reply(struct s3_request *request, const struct object *object)
@@ -110,14 +110,14 @@ void lock_fields_reply(struct s3_request *request, const struct object *object)
     const char *mode = retention_mode_name(lock->mode);
     const char *hold = retention_hold_name(lock->hold);
 
-    if (mode != NULL &&
+    if (mode != nullptr &&
         access_allows(request, S3_OP_GET_OBJECT_RETENTION,
                       object_name_of(request), object->record)) {
         http_set_header(request->http, MODE_HEADER, mode);
         http_set_header(request->http, DATE_HEADER,
                         date_format_iso_ms(request->arena, lock->until_ms));
     }
-    if (hold != NULL &&
+    if (hold != nullptr &&
         access_allows(request, S3_OP_GET_OBJECT_LEGAL_HOLD,
                       object_name_of(request), object->record)) {
         http_set_header(request->http, HOLD_HEADER, hold);

@@ -79,11 +79,11 @@ static enum s3_error parse_retention(struct s3_request *request,
 {
     const char *date = xml_child_text(root, "RetainUntilDate");
 
-    if (root->children == NULL) {
+    if (root->children == nullptr) {
         return S3_OK;
     }
     lock->mode = retention_parse_mode(xml_child_text(root, "Mode"));
-    if (lock->mode == FS_RETENTION_NONE || date == NULL) {
+    if (lock->mode == FS_RETENTION_NONE || date == nullptr) {
         return s3_fail(request, S3_MALFORMED_XML,
                        "A Retention needs the Mode GOVERNANCE or COMPLIANCE, "
                        "and a RetainUntilDate.");

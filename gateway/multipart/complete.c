@@ -206,7 +206,7 @@ static const char *object_url(const struct s3_request *request)
 {
     const char *host = http_header(request->http, "host");
 
-    if (host == NULL) {
+    if (host == nullptr) {
         return request->http->path;
     }
     return arena_printf(request->arena, "%s://%s%s",

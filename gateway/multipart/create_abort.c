@@ -15,8 +15,8 @@ static enum s3_error parse_checksum(struct s3_request *request,
     enum s3_checksum_algorithm algorithm;
     enum s3_checksum_type type;
 
-    if (name == NULL) {
-        return type_name == NULL
+    if (name == nullptr) {
+        return type_name == nullptr
                    ? S3_OK
                    : s3_fail(request, S3_INVALID_REQUEST,
                              "x-amz-checksum-type needs a checksum algorithm.");

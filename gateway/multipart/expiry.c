@@ -46,7 +46,7 @@ static int visit_subdirectories(struct upload_expiry *expiry,
     int first_rc = 0;
 
     while (!worker_is_stopping(&expiry->worker) &&
-           (entry = dir_scan_next(&scan)) != NULL) {
+           (entry = dir_scan_next(&scan)) != nullptr) {
         int rc = S_ISDIR(entry->info.mode) ? visit(expiry, parent, entry) : 0;
 
         if (first_rc == 0 && rc != -ENOENT) {
@@ -71,12 +71,12 @@ static int check_due(const struct upload_expiry *expiry,
                              .directory = upload->info.ino };
     const struct fs_list_entry *entry;
 
-    if (upload->record == NULL) {
+    if (upload->record == nullptr) {
         *ret_is_due = true;
         return 0;
     }
     *ret_is_due = !is_recent(expiry, upload->record->initiated_ns);
-    while (*ret_is_due && (entry = dir_scan_next(&scan)) != NULL) {
+    while (*ret_is_due && (entry = dir_scan_next(&scan)) != nullptr) {
         *ret_is_due = !is_recent(expiry, entry->info.mtime_ns);
     }
     return dir_scan_close(&scan, 0);
@@ -94,7 +94,7 @@ static int remove_upload(struct arena *arena,
     }
     rc = upload_end(client, upload);
     fs_whole_unlock(mutex);
-    if (rc == 0 && upload->record != NULL) {
+    if (rc == 0 && upload->record != nullptr) {
         char id[UPLOAD_ID_TEXT_SIZE];
 
         upload_id_format(upload->id, id);
@@ -171,7 +171,7 @@ int upload_expiry_start(const struct store *store,
     int rc;
 
     assert(idle_ms_max > 0);
-    if (expiry == NULL) {
+    if (expiry == nullptr) {
         return -ENOMEM;
     }
     expiry->store = store;
@@ -187,7 +187,7 @@ int upload_expiry_start(const struct store *store,
 
 void upload_expiry_stop(struct upload_expiry *expiry)
 {
-    if (expiry != NULL) {
+    if (expiry != nullptr) {
         worker_stop(&expiry->worker);
         free(expiry);
     }

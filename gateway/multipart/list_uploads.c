@@ -102,7 +102,7 @@ static int visit(struct upload_page *page,
     struct upload *upload = ARENA_NEW(arena, struct upload, 1);
     int rc = upload_from_entry(arena, scan->directory, entry, upload);
 
-    if (rc == 0 && upload->record != NULL) {
+    if (rc == 0 && upload->record != nullptr) {
         consider(page, scan, upload);
     }
     return rc == -ENOENT ? 0 : rc;
@@ -141,7 +141,7 @@ static int fill(struct upload_page *page)
         from = upload_name_of(page->from, id);
     }
     dir_scan_seek(&scan, from.text);
-    while (rc == 0 && (entry = dir_scan_next(&scan)) != NULL &&
+    while (rc == 0 && (entry = dir_scan_next(&scan)) != nullptr &&
            !is_beyond(page, entry->name)) {
         rc = visit(page, &scan, entry);
     }
@@ -162,7 +162,7 @@ static void add_items(struct xml_writer *xml, const struct upload_page *page)
         xml_add(xml, "NextUploadIdMarker", end[-1].id);
     }
     for (const struct item *item = page->items; item < end; item++) {
-        if (item->upload != NULL) {
+        if (item->upload != nullptr) {
             xml_open(xml, "Upload");
             page_add_key(xml, &page->query, "Key", item->key);
             xml_add(xml, "UploadId", item->id);
@@ -172,7 +172,7 @@ static void add_items(struct xml_writer *xml, const struct upload_page *page)
         }
     }
     for (const struct item *item = page->items; item < end; item++) {
-        if (item->upload == NULL) {
+        if (item->upload == nullptr) {
             page_add_common_prefix(xml, &page->query, item->key);
         }
     }

@@ -19,7 +19,7 @@ static const char *trimmed_text(struct arena *arena,
 {
     const char *text = xml_child_text(parent, name);
 
-    return text != NULL ? text_trim(arena, text, ignored) : NULL;
+    return text != nullptr ? text_trim(arena, text, ignored) : nullptr;
 }
 
 /* Returns false if a checksum is malformed, or there are several. */
@@ -32,7 +32,7 @@ static bool parse_checksum(struct arena *arena,
         const char *text =
             trimmed_text(arena, part, s3_checksum_element(algorithm), SPACE);
 
-        if (text != NULL && text[0] != '\0' &&
+        if (text != nullptr && text[0] != '\0' &&
             (checksum->algorithm != S3_CHECKSUM_NONE ||
              s3_checksum_parse(algorithm, text, checksum) != 0)) {
             return false;
@@ -49,7 +49,7 @@ static bool parse_entry(struct arena *arena,
     const char *etag = trimmed_text(arena, part, "ETag", SPACE "\"");
     uint64_t number;
 
-    if (number_text == NULL || etag == NULL ||
+    if (number_text == nullptr || etag == nullptr ||
         !decimal_parse(number_text, INT32_MAX, &number)) {
         return false;
     }
@@ -95,7 +95,7 @@ enum s3_error manifest_parse(struct s3_request *request,
     *ret_manifest = (struct manifest){
         .entries = ARENA_NEW(request->arena, struct manifest_entry, n_parts),
     };
-    for (const struct xml_node *part = xml_child(root, "Part"); part != NULL;
+    for (const struct xml_node *part = xml_child(root, "Part"); part != nullptr;
          part = xml_next(part)) {
         struct manifest_entry entry;
 

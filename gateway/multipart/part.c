@@ -43,7 +43,7 @@ static bool decode(struct arena *arena,
     if (!S_ISREG(info->mode) || strlen(entry->name) != 5 ||
         !decimal_parse(entry->name, PART_NUMBER_MAX, &number) ||
         annotation_decode(arena, info->annotation, &annotation) != 0 ||
-        annotation->object == NULL ||
+        annotation->object == nullptr ||
         !record_is_intact(annotation->object, info->content_version) ||
         annotation->object->content->md5.len != DIGEST_MD5_SIZE) {
         return false;
@@ -71,7 +71,7 @@ int part_read_list(struct arena *arena,
     snprintf(from, sizeof from, NAME_FORMAT, after + 1);
     dir_scan_seek(&scan, from);
     while (ret_list->n_parts < n_max &&
-           (entry = dir_scan_next(&scan)) != NULL) {
+           (entry = dir_scan_next(&scan)) != nullptr) {
         if (decode(&scratch, entry, &ret_list->parts[ret_list->n_parts])) {
             ret_list->n_parts++;
         }

@@ -20,7 +20,7 @@ static enum s3_error check_size(struct s3_request *request,
     for (size_t i = 0; i < list->n_parts; i++) {
         size += list->parts[i].size;
     }
-    if (text != NULL &&
+    if (text != nullptr &&
         (!decimal_parse(text, UINT64_MAX, &stated) || stated != size)) {
         return s3_fail(request, S3_INVALID_REQUEST,
                        "The parts have %" PRIu64 " bytes, not '%s'.", size,
@@ -66,7 +66,7 @@ static enum s3_error choose_kind(struct s3_request *request,
     if (ret_kind->algorithm != S3_CHECKSUM_NONE) {
         const char *expected = s3_checksum_type_name(ret_kind->type);
 
-        return type == NULL || strcasecmp(type, expected) == 0
+        return type == nullptr || strcasecmp(type, expected) == 0
                    ? S3_OK
                    : s3_fail(request, S3_BAD_DIGEST,
                              "The upload's checksum type is %s.", expected);

@@ -34,7 +34,7 @@ int upload_from_entry(struct arena *arena,
     bytes->data =
         bytes->size > 0
             ? (const uint8_t *)arena_copy(arena, bytes->data, bytes->size)
-            : NULL;
+            : nullptr;
     if (!upload_name_parse(entry->name, &ret_upload->id) ||
         !S_ISDIR(entry->info.mode)) {
         return -ENOENT;
@@ -84,7 +84,7 @@ int upload_end(struct client *client, const struct upload *upload)
     struct fs_annotate change = { .expected = upload->info.annotation };
     int rc = 0;
 
-    if (upload->record != NULL) {
+    if (upload->record != nullptr) {
         rc = fs_whole_annotate(client, upload->info.ino, &change);
     }
     if (rc != 0) {
@@ -135,7 +135,7 @@ static struct fs_annotation encode_record(const struct s3_request *request,
     gabion__s3__upload__init(&record);
     record.key = arena_strdup(request->arena, put->key);
     record.object = put->record;
-    record.initiator = request->user != NULL ? request->user->id : 0;
+    record.initiator = request->user != nullptr ? request->user->id : 0;
     record.initiated_ns = request->time_ns;
     record.mode = put->mode;
     record.lock_mode = put->retention.mode;
@@ -177,7 +177,7 @@ static int make_directory(struct s3_request *request,
     metadata_reply_encryption(request, directory.policy);
     placement.policy = directory.policy;
     return fs_whole_mkdir(request->store->client, name, &properties, &placement,
-                          NULL);
+                          nullptr);
 }
 
 enum s3_error upload_create(struct s3_request *request,
@@ -222,7 +222,7 @@ enum s3_error upload_find(struct s3_request *request, struct upload *ret_upload)
         return upload_error(request, rc);
     }
     /* The name contains only the start of the key. */
-    if (ret_upload->record == NULL ||
+    if (ret_upload->record == nullptr ||
         strcmp(ret_upload->record->key, request->key) != 0) {
         return S3_NO_SUCH_UPLOAD;
     }
@@ -241,7 +241,7 @@ enum s3_error upload_find_and_lock(struct s3_request *request,
     }
     rc = upload_lock(request->arena, request->store->client, ret_upload,
                      ret_mutex);
-    if (rc == 0 && ret_upload->record == NULL) {
+    if (rc == 0 && ret_upload->record == nullptr) {
         fs_whole_unlock(*ret_mutex);
         return S3_NO_SUCH_UPLOAD;
     }

@@ -58,5 +58,5 @@ bool upload_name_parse(const char *name, struct upload_id *ret_id)
 {
     const char *dot = strchr(name, '.');
 
-    return dot != NULL && upload_id_parse(dot + 1, ret_id);
+    return dot != nullptr && upload_id_parse(dot + 1, ret_id);
 }

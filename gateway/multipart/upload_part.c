@@ -87,7 +87,7 @@ static bool parse_range(struct arena *arena,
     uint64_t first;
     uint64_t last;
 
-    if (!text_starts_with(text, unit) || dash == NULL) {
+    if (!text_starts_with(text, unit) || dash == nullptr) {
         return false;
     }
     text += strlen(unit);
@@ -107,7 +107,7 @@ static enum s3_error choose_range(struct s3_request *request,
     const char *text = s3_header(request, "x-amz-copy-source-range");
 
     *ret_range = (struct range){ 0, size };
-    if (text != NULL && !parse_range(request->arena, text, ret_range)) {
+    if (text != nullptr && !parse_range(request->arena, text, ret_range)) {
         return s3_fail(request, S3_INVALID_ARGUMENT,
                        "x-amz-copy-source-range must have the form "
                        "bytes=FIRST-LAST, not '%s'.",

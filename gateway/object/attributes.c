@@ -69,7 +69,7 @@ static bool parse_number(const struct s3_request *request,
 {
     const char *text = s3_header(request, name);
 
-    return text == NULL || decimal_parse(text, INT32_MAX, number);
+    return text == nullptr || decimal_parse(text, INT32_MAX, number);
 }
 
 static enum s3_error parse_query(struct s3_request *request,

@@ -13,7 +13,7 @@ static enum s3_error expect(struct s3_request *request,
                             struct put *put,
                             uint64_t size)
 {
-    struct quota_charge *charge = NULL;
+    struct quota_charge *charge = nullptr;
     enum s3_error error = size >= EARLY_CHECK_SIZE
                               ? put_charge(request, put, size, &charge)
                               : S3_OK;
@@ -27,7 +27,7 @@ enum s3_error body_receive(struct s3_request *request, struct put *put)
 {
     const struct payload_summary *summary;
 
-    if (put->draft != NULL && payload_size(request) != HTTP_SIZE_UNKNOWN) {
+    if (put->draft != nullptr && payload_size(request) != HTTP_SIZE_UNKNOWN) {
         enum s3_error error = expect(request, put, payload_size(request));
 
         if (error != S3_OK) {

@@ -70,7 +70,8 @@ const char *content_type_of_key(const char *key)
 {
     const char *dot = strrchr(key, '.');
 
-    for (size_t i = 0; dot != NULL && i < sizeof(types) / sizeof(*types); i++) {
+    for (size_t i = 0; dot != nullptr && i < sizeof(types) / sizeof(*types);
+         i++) {
         if (strcasecmp(dot + 1, types[i].extension) == 0) {
             return types[i].type;
         }

@@ -24,8 +24,9 @@ static enum s3_error parse_directive(struct s3_request *request,
 {
     const char *directive = s3_header(request, name);
 
-    *ret_replaces = directive != NULL && strcmp(directive, "REPLACE") == 0;
-    if (directive != NULL && !*ret_replaces && strcmp(directive, "COPY") != 0) {
+    *ret_replaces = directive != nullptr && strcmp(directive, "REPLACE") == 0;
+    if (directive != nullptr && !*ret_replaces &&
+        strcmp(directive, "COPY") != 0) {
         return s3_fail(request, S3_INVALID_ARGUMENT,
                        "%s must be COPY or REPLACE.", name);
     }
@@ -43,7 +44,7 @@ static enum s3_error parse_options(struct s3_request *request,
         error = parse_directive(request, "x-amz-tagging-directive",
                                 &copy->replaces_tags);
     }
-    if (error != S3_OK || algorithm == NULL) {
+    if (error != S3_OK || algorithm == nullptr) {
         return error;
     }
     copy->algorithm = s3_checksum_by_name(algorithm);
@@ -62,10 +63,10 @@ static bool is_pointless(const struct s3_request *request,
 
     return source->bucket->info.ino == request->bucket->info.ino &&
            strcmp(source->key, request->key) == 0 &&
-           source->version_id == NULL && !copy->replaces_headers &&
+           source->version_id == nullptr && !copy->replaces_headers &&
            !copy->replaces_tags && !fs_retention_is_set(&copy->put.retention) &&
            copy->algorithm == S3_CHECKSUM_NONE &&
-           s3_header(request, "x-amz-storage-class") == NULL &&
+           s3_header(request, "x-amz-storage-class") == nullptr &&
            !copy->put.encrypts;
 }
 
@@ -116,7 +117,7 @@ static enum s3_error copy_content(struct s3_request *request, struct copy *copy)
     Gabion__S3__Content *content = copy->put.record->content;
     struct range all = { 0, source->size };
     enum s3_error error =
-        copy->put.draft != NULL
+        copy->put.draft != nullptr
             ? copy_source_append(request, &copy->source, all, copy->put.draft)
             : copy_into_folder(request, copy);
 
@@ -166,7 +167,7 @@ enum s3_error handle_copy_object(struct s3_request *request)
     if (error == S3_OK) {
         error = put_begin(request, &copy.put);
     }
-    if (error == S3_OK && copy.put.draft != NULL) {
+    if (error == S3_OK && copy.put.draft != nullptr) {
         metadata_reply_encryption(request, fs_draft_policy(copy.put.draft));
     }
     if (error == S3_OK) {

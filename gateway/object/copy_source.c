@@ -18,11 +18,11 @@ static enum s3_error find_name(struct s3_request *request,
                                struct object_name *ret_name)
 {
     const char *header = s3_header(request, "x-amz-copy-source");
-    struct bucket *bucket = NULL;
+    struct bucket *bucket = nullptr;
     struct source_address source;
     enum s3_error error;
 
-    if (header == NULL ||
+    if (header == nullptr ||
         !address_parse_source(request->arena, header, &source)) {
         return s3_fail(request, S3_INVALID_ARGUMENT,
                        "x-amz-copy-source must be a URL-encoded BUCKET/KEY.");
@@ -125,7 +125,7 @@ static int read_into_digests(struct s3_request *request,
 {
     void *buffer = arena_alloc(request->arena, DIGEST_BUFFER_SIZE);
 
-    if (object->reader != NULL) {
+    if (object->reader != nullptr) {
         fs_reader_set_end(object->reader, range.offset + range.length);
     }
     while (range.length > 0) {
@@ -150,7 +150,7 @@ enum s3_error copy_source_digest(struct s3_request *request,
 {
     struct s3_checksum_state state = { 0 };
     struct s3_checksum checksum;
-    struct digest *digest = NULL;
+    struct digest *digest = nullptr;
     uint8_t md5[DIGEST_MD5_SIZE];
     int rc = digest_new(DIGEST_MD5, &digest);
 

@@ -23,14 +23,15 @@ static enum s3_error parse_condition(struct s3_request *request,
 {
     *ret_condition = (struct condition){
         .if_match = etag,
-        .has_size = size != NULL,
-        .has_mtime = mtime != NULL,
+        .has_size = size != nullptr,
+        .has_mtime = mtime != nullptr,
     };
-    if (size != NULL && !decimal_parse(size, INT64_MAX, &ret_condition->size)) {
+    if (size != nullptr &&
+        !decimal_parse(size, INT64_MAX, &ret_condition->size)) {
         return s3_fail(request, S3_INVALID_ARGUMENT, "\"%s\" is not a size.",
                        size);
     }
-    if (mtime != NULL && !date_parse_http(mtime, &ret_condition->mtime_s) &&
+    if (mtime != nullptr && !date_parse_http(mtime, &ret_condition->mtime_s) &&
         !date_parse_iso(mtime, &ret_condition->mtime_s)) {
         return s3_fail(request, S3_INVALID_ARGUMENT, "\"%s\" is not a date.",
                        mtime);
@@ -79,11 +80,12 @@ static enum s3_error parse_object(struct s3_request *request,
     struct object_name name = {
         .bucket = request->bucket,
         .key = xml_child_text(object, "Key"),
-        .version_id =
-            version_id != NULL && version_id[0] != '\0' ? version_id : NULL,
+        .version_id = version_id != nullptr && version_id[0] != '\0'
+                          ? version_id
+                          : nullptr,
     };
 
-    if (name.key == NULL || name.key[0] == '\0') {
+    if (name.key == nullptr || name.key[0] == '\0') {
         return S3_MALFORMED_XML;
     }
     name.key = address_trim_key(name.key);
@@ -164,5 +166,5 @@ enum s3_error handle_delete_objects(struct s3_request *request)
     quiet = xml_child_text(root, "Quiet");
     return reply_outcomes(request, xml_child(root, "Object"), deletions,
                           n_deletions,
-                          quiet != NULL && strcasecmp(quiet, "true") == 0);
+                          quiet != nullptr && strcasecmp(quiet, "true") == 0);
 }

@@ -53,7 +53,7 @@ static bool has_tag(const Gabion__S3__Object *record,
 static bool passes_filter(const Gabion__S3__LifecycleRule *rule,
                           const struct expiration_subject *subject)
 {
-    for (size_t i = 0; subject->record != NULL && i < rule->n_tags; i++) {
+    for (size_t i = 0; subject->record != nullptr && i < rule->n_tags; i++) {
         if (!has_tag(subject->record, rule->tags[i])) {
             return false;
         }
@@ -90,7 +90,7 @@ struct expiration expiration_find(const Gabion__S3__Lifecycle *lifecycle,
 {
     struct expiration first = { .time_s = EXPIRATION_NEVER };
 
-    for (size_t i = 0; lifecycle != NULL && i < lifecycle->n_rules; i++) {
+    for (size_t i = 0; lifecycle != nullptr && i < lifecycle->n_rules; i++) {
         const Gabion__S3__LifecycleRule *rule = lifecycle->rules[i];
         int64_t time_s = expiration_rule_covers(rule, subject->kind) &&
                                  passes_filter(rule, subject)
@@ -154,7 +154,7 @@ uint32_t expiration_find_class(const Gabion__S3__Lifecycle *lifecycle,
 /* That is the ctime if a mount may have set the mtime, as `rsync -t` does. */
 static int64_t written_ns(const struct object *object)
 {
-    bool is_as_uploaded = object->content != NULL &&
+    bool is_as_uploaded = object->content != nullptr &&
                           object->content->md5.len > 0 &&
                           object->info.attr_version == 0;
 
@@ -193,7 +193,7 @@ static const char *find_date(const struct s3_request *request,
         request->bucket->settings->lifecycle, S_PER_DAY, subject);
 
     if (first.time_s > INT64_MAX / NS_PER_S) {
-        return NULL;
+        return nullptr;
     }
     *ret_rule_id = url_encode_path(request->arena, first.rule_id);
     return date_format_http(request->arena, first.time_s * NS_PER_S);
@@ -209,16 +209,16 @@ void expiration_reply(struct s3_request *request,
         .size = object->size,
         .record = record,
     };
-    const char *rule_id = NULL;
-    const char *date = NULL;
+    const char *rule_id = nullptr;
+    const char *date = nullptr;
 
-    if (request->bucket->settings->lifecycle != NULL &&
-        s3_param(request, "versionId") == NULL &&
+    if (request->bucket->settings->lifecycle != nullptr &&
+        s3_param(request, "versionId") == nullptr &&
         expiration_since(request, request->key, object, &subject.since_ns) ==
             S3_OK) {
         date = find_date(request, &subject, &rule_id);
     }
-    if (date != NULL) {
+    if (date != nullptr) {
         http_set_headerf(request->http, "x-amz-expiration",
                          "expiry-date=\"%s\", rule-id=\"%s\"", date, rule_id);
     }
@@ -231,10 +231,10 @@ void expiration_reply_upload(struct s3_request *request, int64_t initiated_ns)
         .key = request->key,
         .since_ns = initiated_ns,
     };
-    const char *rule_id = NULL;
+    const char *rule_id = nullptr;
     const char *date = find_date(request, &subject, &rule_id);
 
-    if (date != NULL) {
+    if (date != nullptr) {
         http_set_header(request->http, "x-amz-abort-date", date);
         http_set_header(request->http, "x-amz-abort-rule-id", rule_id);
     }

@@ -43,14 +43,14 @@ static const char *overridden_header(const struct s3_param *param)
     return strncmp(param->name, OVERRIDE_PREFIX, length) == 0 &&
                    metadata_is_standard_header(param->name + length)
                ? param->name + length
-               : NULL;
+               : nullptr;
 }
 
 /* Otherwise any link could have a public object rendered as a web page. */
 static enum s3_error check_overrides(struct s3_request *request)
 {
-    for (size_t i = 0; request->user == NULL && i < request->n_params; i++) {
-        if (overridden_header(&request->params[i]) != NULL) {
+    for (size_t i = 0; request->user == nullptr && i < request->n_params; i++) {
+        if (overridden_header(&request->params[i]) != nullptr) {
             return s3_fail(request, S3_INVALID_REQUEST,
                            "An anonymous request cannot override response "
                            "headers.");
@@ -64,7 +64,7 @@ static void apply_overrides(struct s3_request *request)
     for (size_t i = 0; i < request->n_params; i++) {
         const char *name = overridden_header(&request->params[i]);
 
-        if (name != NULL) {
+        if (name != nullptr) {
             http_set_header(request->http, name, request->params[i].value);
         }
     }
@@ -123,14 +123,14 @@ static enum s3_error select_bytes(struct download *download)
 
     download->range = (struct range){ 0, download->object.size };
     download->checksum = download->object.checksum;
-    if (s3_param(request, "partNumber") != NULL) {
-        return range == NULL
+    if (s3_param(request, "partNumber") != nullptr) {
+        return range == nullptr
                    ? select_part(download)
                    : s3_fail(
                          request, S3_INVALID_REQUEST,
                          "A request cannot have both Range and partNumber.");
     }
-    if (range != NULL &&
+    if (range != nullptr &&
         precondition_allows_range(request, &download->object)) {
         return select_range(download, range);
     }
@@ -174,7 +174,7 @@ static void set_headers(const struct download *download)
         http_set_headerf(request->http, "x-amz-tagging-count", "%zu",
                          object->record->n_tags);
     }
-    if (checksum_mode != NULL && strcasecmp(checksum_mode, "ENABLED") == 0 &&
+    if (checksum_mode != nullptr && strcasecmp(checksum_mode, "ENABLED") == 0 &&
         download->checksum.algorithm != S3_CHECKSUM_NONE) {
         metadata_reply_checksum(request, &download->checksum);
         metadata_reply_checksum_type(request, object);
@@ -205,7 +205,7 @@ static enum s3_error send_body(struct download *download)
     struct s3_request *request = download->request;
     int rc;
 
-    if (download->object.reader != NULL) {
+    if (download->object.reader != nullptr) {
         fs_reader_set_end(download->object.reader,
                           download->range.offset + download->range.length);
     }
@@ -223,8 +223,8 @@ static struct fs_span expect_range(const struct s3_request *request)
     const char *header = s3_header(request, "range");
     struct range range;
 
-    if (header == NULL || s3_header(request, "if-range") != NULL ||
-        strstr(header, "=-") != NULL ||
+    if (header == nullptr || s3_header(request, "if-range") != nullptr ||
+        strstr(header, "=-") != nullptr ||
         range_parse(header, INT64_MAX, &range) != RANGE_VALID) {
         return FS_ANY_SPAN;
     }
@@ -254,7 +254,8 @@ static enum s3_error send_version(struct download *download)
         set_validators(request, object);
         metadata_reply_cache_headers(request, object);
         /* Content-Length must be that of a 200 (RFC 9110, 8.6). */
-        (void)http_respond_stream(request->http, 304, object->size, NULL, NULL);
+        (void)http_respond_stream(request->http, 304, object->size, nullptr,
+                                  nullptr);
     }
     if (error == S3_OK) {
         error = select_bytes(download);

@@ -29,17 +29,17 @@ static const struct tool *find_tool(const struct s3_request *request)
     const char *agent = s3_header(request, "user-agent");
 
     if (request->operation != S3_OP_HEAD_OBJECT) {
-        return NULL;
+        return nullptr;
     }
-    if (agent == NULL) {
-        return request->user != NULL ? &s3cmd : NULL;
+    if (agent == nullptr) {
+        return request->user != nullptr ? &s3cmd : nullptr;
     }
-    return strstr(agent, "rclone/") != NULL ? &rclone : NULL;
+    return strstr(agent, "rclone/") != nullptr ? &rclone : nullptr;
 }
 
 bool md5_header_is_wanted(const struct s3_request *request)
 {
-    return find_tool(request) != NULL;
+    return find_tool(request) != nullptr;
 }
 
 enum s3_error md5_header_reply(struct s3_request *request,
@@ -50,7 +50,7 @@ enum s3_error md5_header_reply(struct s3_request *request,
     uint8_t md5[DIGEST_MD5_SIZE];
     int rc;
 
-    if (tool == NULL || object->reader == NULL ||
+    if (tool == nullptr || object->reader == nullptr ||
         object->content->md5.len > 0) {
         return S3_OK;
     }

@@ -39,7 +39,7 @@ bool metadata_is_standard_header(const char *name)
         "content-language",
         "content-type",
         "expires",
-        NULL,
+        nullptr,
     };
 
     return text_is_among(name, names);
@@ -53,7 +53,7 @@ static Gabion__S3__Pair *find_header(const Gabion__S3__Object *record,
             return record->headers[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* The values of a repeated header are joined with commas. */
@@ -64,7 +64,7 @@ static void add_header(struct arena *arena,
 {
     Gabion__S3__Pair *header = find_header(record, name);
 
-    if (header != NULL) {
+    if (header != nullptr) {
         header->value = arena_printf(arena, "%s,%s", header->value, value);
     } else {
         record->headers[record->n_headers++] =
@@ -77,7 +77,7 @@ static const char *without_transfer_coding(struct arena *arena,
 {
     struct text kept = { .arena = arena };
 
-    if (strcasestr(codings, TRANSFER_CODING) == NULL) {
+    if (strcasestr(codings, TRANSFER_CODING) == nullptr) {
         return codings;
     }
     while (*codings != '\0') {
@@ -144,7 +144,7 @@ enum s3_error metadata_parse_headers(struct s3_request *request,
             add_header(arena, record, name, value);
         }
     }
-    if (find_header(record, "content-type") == NULL) {
+    if (find_header(record, "content-type") == nullptr) {
         add_header(arena, record, "content-type", CONTENT_TYPE_DEFAULT);
     }
     return S3_OK;
@@ -180,13 +180,13 @@ void metadata_copy_headers(struct arena *arena,
     for (size_t i = 0; i < record->n_headers; i++) {
         record->headers[i] = source->record->headers[i];
     }
-    if (find_header(record, "content-type") == NULL) {
+    if (find_header(record, "content-type") == nullptr) {
         add_header(arena, record, "content-type",
                    content_type_of_key(source_key));
     }
     /* Without an MD5, only this shows a client that the file is unchanged. */
     if (is_written_by_mount(source) &&
-        find_header(record, MTIME_HEADER) == NULL) {
+        find_header(record, MTIME_HEADER) == nullptr) {
         add_header(arena, record, MTIME_HEADER,
                    format_mtime(arena, source->mtime_ns));
     }
@@ -197,12 +197,12 @@ static enum s3_error parse_encryption(struct s3_request *request,
 {
     const char *cipher = s3_header(request, METADATA_CIPHER_HEADER);
 
-    if (cipher != NULL && strcmp(cipher, METADATA_CIPHER) != 0) {
+    if (cipher != nullptr && strcmp(cipher, METADATA_CIPHER) != 0) {
         return s3_fail(
             request, S3_INVALID_ARGUMENT,
             "The encryption must be " METADATA_CIPHER ", not \"%s\".", cipher);
     }
-    put->encrypts = cipher != NULL || request->bucket->settings->encrypts;
+    put->encrypts = cipher != nullptr || request->bucket->settings->encrypts;
     return put->encrypts ? protection_admit_encryption(request) : S3_OK;
 }
 
@@ -217,7 +217,7 @@ enum s3_error metadata_new_put(struct s3_request *request, struct put *ret_put)
         .record = annotation_new_object(request->arena),
     };
     error = key_check(request, request->key);
-    if (error == S3_OK && storage_class != NULL) {
+    if (error == S3_OK && storage_class != nullptr) {
         error = storage_class_parse(request, storage_class, request->key,
                                     &ret_put->record->storage_class);
     }
@@ -274,7 +274,7 @@ void metadata_reply_cache_headers(struct s3_request *request,
     for (size_t i = 0; i < sizeof(names) / sizeof(*names); i++) {
         const Gabion__S3__Pair *header = find_header(object->record, names[i]);
 
-        if (header != NULL) {
+        if (header != nullptr) {
             http_set_header(request->http, header->name, header->value);
         }
     }
@@ -371,7 +371,7 @@ void metadata_write_checksum(struct xml_writer *xml,
 const char *metadata_checksum_type(const struct s3_checksum *checksum)
 {
     if (checksum->algorithm == S3_CHECKSUM_NONE) {
-        return NULL;
+        return nullptr;
     }
     return s3_checksum_type_name(checksum->n_parts > 0
                                      ? S3_CHECKSUM_COMPOSITE
@@ -383,7 +383,7 @@ void metadata_reply_checksum_type(struct s3_request *request,
 {
     const char *type = metadata_checksum_type(&object->checksum);
 
-    if (type != NULL) {
+    if (type != nullptr) {
         http_set_header(request->http, "x-amz-checksum-type", type);
     }
 }

@@ -15,7 +15,7 @@ static const char *get_header(const struct s3_request *request,
 
 static bool parse_date(const char *text, int64_t *ret_time_s)
 {
-    return text != NULL && date_parse_http(text, ret_time_s);
+    return text != nullptr && date_parse_http(text, ret_time_s);
 }
 
 static bool is_expected(const struct s3_request *request,
@@ -26,7 +26,7 @@ static bool is_expected(const struct s3_request *request,
     const char *date = get_header(request, prefix, "if-unmodified-since");
     int64_t time_s;
 
-    if (etags != NULL) {
+    if (etags != nullptr) {
         return condition_lists_etag(etags, object->etag, false);
     }
     return !parse_date(date, &time_s) || object->mtime_ns / NS_PER_S <= time_s;
@@ -40,7 +40,7 @@ static bool is_modified(const struct s3_request *request,
     const char *date = get_header(request, prefix, "if-modified-since");
     int64_t time_s;
 
-    if (etags != NULL) {
+    if (etags != nullptr) {
         return !condition_lists_etag(etags, object->etag, true);
     }
     return !parse_date(date, &time_s) || object->mtime_ns / NS_PER_S > time_s;
@@ -65,5 +65,5 @@ bool precondition_allows_range(const struct s3_request *request,
     if (parse_date(validator, &time_s)) {
         return time_s == object->mtime_ns / NS_PER_S;
     }
-    return validator == NULL || strcmp(validator, object->etag) == 0;
+    return validator == nullptr || strcmp(validator, object->etag) == 0;
 }

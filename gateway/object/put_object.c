@@ -47,8 +47,8 @@ enum s3_error handle_put_object(struct s3_request *request)
     enum s3_error error;
 
     /* Ignoring these would replace the object by a part of it. */
-    if (s3_header(request, "x-amz-write-offset-bytes") != NULL ||
-        s3_header(request, "content-range") != NULL) {
+    if (s3_header(request, "x-amz-write-offset-bytes") != nullptr ||
+        s3_header(request, "content-range") != nullptr) {
         return s3_fail(request, S3_NOT_IMPLEMENTED,
                        "An object can only be written as a whole.");
     }
@@ -62,13 +62,13 @@ static const char *redirect_url(const struct s3_request *request)
 {
     const char *url = s3_header(request, "success_action_redirect");
 
-    if (url == NULL) {
+    if (url == nullptr) {
         url = s3_header(request, "redirect");
     }
-    if (url == NULL ||
+    if (url == nullptr ||
         (strncasecmp(url, "http://", strlen("http://")) != 0 &&
          strncasecmp(url, "https://", strlen("https://")) != 0)) {
-        return NULL;
+        return nullptr;
     }
     return url;
 }
@@ -82,7 +82,7 @@ static enum s3_error reply_redirect(struct s3_request *request,
 
     http_set_headerf(request->http, "Location",
                      "%.*s%cbucket=%s&key=%s&etag=%s%s", (int)length, url,
-                     memchr(url, '?', length) != NULL ? '&' : '?',
+                     memchr(url, '?', length) != nullptr ? '&' : '?',
                      url_encode(arena, request->bucket_name),
                      url_encode(arena, request->key),
                      url_encode(arena, object->etag), url + length);
@@ -94,7 +94,7 @@ static const char *object_url(const struct s3_request *request)
     struct text url = { .arena = request->arena };
     const char *host = http_header(request->http, "host");
 
-    if (host != NULL) {
+    if (host != nullptr) {
         text_printf(&url, "%s://%s", request->is_secure ? "https" : "http",
                     host);
     }
@@ -113,8 +113,8 @@ static enum s3_error reply_form(struct s3_request *request,
     struct xml_writer xml;
 
     http_set_header(request->http, "Location", url);
-    if (status == NULL || strcmp(status, "201") != 0) {
-        bool wants_ok = status != NULL && strcmp(status, "200") == 0;
+    if (status == nullptr || strcmp(status, "201") != 0) {
+        bool wants_ok = status != nullptr && strcmp(status, "200") == 0;
 
         return s3_reply_empty(request, wants_ok ? 200 : 204);
     }
@@ -135,6 +135,6 @@ enum s3_error handle_post_object(struct s3_request *request)
     if (error != S3_OK) {
         return error;
     }
-    return url != NULL ? reply_redirect(request, url, &object)
-                       : reply_form(request, &object);
+    return url != nullptr ? reply_redirect(request, url, &object)
+                          : reply_form(request, &object);
 }

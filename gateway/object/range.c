@@ -12,7 +12,7 @@ static bool take_number(const char **text, uint64_t *ret_number)
 {
     size_t n_digits = strspn(*text, "0123456789");
 
-    *ret_number = n_digits > 0 ? strtoull(*text, NULL, 10) : 0;
+    *ret_number = n_digits > 0 ? strtoull(*text, nullptr, 10) : 0;
     *text += n_digits;
     return n_digits > 0;
 }

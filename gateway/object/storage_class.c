@@ -33,7 +33,7 @@ static enum s3_error check_tiers(struct s3_request *request,
 {
     struct tree tree = { request->store->client, request->bucket->info.ino };
     struct fs_info directory = request->bucket->info;
-    int rc = key != NULL ? tree_stat_nearest(tree, key, &directory) : 0;
+    int rc = key != nullptr ? tree_stat_nearest(tree, key, &directory) : 0;
 
     if (rc != 0) {
         return rc == -ENOENT ? S3_NO_SUCH_BUCKET : s3_fail_errno(request, rc);

@@ -80,15 +80,15 @@ enum s3_error tags_parse_set(struct s3_request *request,
                              struct tags *ret_tags)
 {
     *ret_tags = new_tags(request->arena, n_max);
-    if (set == NULL) {
+    if (set == nullptr) {
         return S3_MALFORMED_XML;
     }
-    for (const struct xml_node *tag = xml_child(set, "Tag"); tag != NULL;
+    for (const struct xml_node *tag = xml_child(set, "Tag"); tag != nullptr;
          tag = xml_next(tag)) {
         const char *key = xml_child_text(tag, "Key");
         const char *value = xml_child_text(tag, "Value");
 
-        if (key == NULL || value == NULL) {
+        if (key == nullptr || value == nullptr) {
             return S3_MALFORMED_XML;
         }
         if (ret_tags->n_pairs == n_max) {
@@ -141,10 +141,10 @@ enum s3_error tags_parse_header(struct s3_request *request,
     const char *query = s3_header(request, "x-amz-tagging");
     const char *xml = request->operation == S3_OP_POST_OBJECT
                           ? s3_header(request, "tagging")
-                          : NULL;
+                          : nullptr;
 
     *ret_tags = (struct tags){ 0 };
-    if (xml != NULL) {
+    if (xml != nullptr) {
         const struct xml_node *root =
             xml_parse(request->arena, xml, strlen(xml), "Tagging");
         enum s3_error error = xml_schema_check(request, root);
@@ -153,7 +153,7 @@ enum s3_error tags_parse_header(struct s3_request *request,
                               : tags_parse_xml(request, root,
                                                TAGS_PER_OBJECT_MAX, ret_tags);
     }
-    return query != NULL ? parse_query(request, query, ret_tags) : S3_OK;
+    return query != nullptr ? parse_query(request, query, ret_tags) : S3_OK;
 }
 
 enum s3_error tags_reply(struct s3_request *request, struct tags tags)

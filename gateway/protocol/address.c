@@ -19,17 +19,17 @@ static const char *bucket_of_host(struct s3_request *request,
     size_t host_size;
     size_t size;
 
-    if (host == NULL || domain == NULL) {
-        return NULL;
+    if (host == nullptr || domain == nullptr) {
+        return nullptr;
     }
     host_size = strcspn(host, ":");
     if (host_size < strlen(domain) + 2) {
-        return NULL;
+        return nullptr;
     }
     size = host_size - strlen(domain) - 1;
     if (host[size] != '.' ||
         strncasecmp(host + size + 1, domain, strlen(domain)) != 0) {
-        return NULL;
+        return nullptr;
     }
     return text_lower(request->arena, arena_copy(request->arena, host, size));
 }
@@ -39,7 +39,7 @@ static const char *decode(struct arena *arena, const char *text, size_t size)
 {
     const char *decoded = url_decode(arena, text, size);
 
-    return decoded != NULL && utf8_is_valid(decoded) ? decoded : NULL;
+    return decoded != nullptr && utf8_is_valid(decoded) ? decoded : nullptr;
 }
 
 const char *address_trim_key(const char *key)
@@ -61,20 +61,20 @@ static enum s3_error parse_path(struct s3_request *request)
         size_t size = strcspn(rest, "/");
 
         request->bucket_name = decode(request->arena, rest, size);
-        if (request->bucket_name == NULL || size == 0) {
+        if (request->bucket_name == nullptr || size == 0) {
             return S3_INVALID_URI;
         }
         rest += size + (rest[size] == '/');
     }
-    if (request->bucket_name != NULL &&
-        strchr(request->bucket_name, '/') != NULL) {
+    if (request->bucket_name != nullptr &&
+        strchr(request->bucket_name, '/') != nullptr) {
         return S3_INVALID_BUCKET_NAME;
     }
     if (*rest == '\0') {
         return S3_OK;
     }
     key = decode(request->arena, rest, strlen(rest));
-    if (key == NULL) {
+    if (key == nullptr) {
         return s3_fail(request, S3_INVALID_URI,
                        "A key must be percent-encoded UTF-8 without NUL.");
     }
@@ -96,7 +96,7 @@ bool address_parse_param(struct arena *arena,
     ret_param->name = url_decode_query(arena, text, name_size);
     ret_param->value =
         url_decode_query(arena, text + value_index, size - value_index);
-    return ret_param->name != NULL && ret_param->value != NULL;
+    return ret_param->name != nullptr && ret_param->value != nullptr;
 }
 
 static enum s3_error parse_query(struct s3_request *request)
@@ -134,7 +134,7 @@ static bool is_also_sent(const struct http_request *http,
 {
     const char *value = http_header(http, header->name);
 
-    return value != NULL && strcmp(value, header->value) == 0;
+    return value != nullptr && strcmp(value, header->value) == 0;
 }
 
 static enum s3_error add_query_headers(struct s3_request *request)
@@ -173,7 +173,7 @@ enum s3_error address_parse(struct s3_request *request, const char *domain)
     request->headers = request->http->headers;
     request->n_headers = request->http->n_headers;
     request->bucket_name = bucket_of_host(request, domain);
-    request->is_virtual_host = request->bucket_name != NULL;
+    request->is_virtual_host = request->bucket_name != nullptr;
     error = parse_path(request);
     if (error == S3_OK) {
         error = parse_query(request);
@@ -186,23 +186,25 @@ bool address_parse_source(struct arena *arena,
                           struct source_address *ret_source)
 {
     const char *query = strstr(header, VERSION_QUERY);
-    size_t length = query != NULL ? (size_t)(query - header) : strlen(header);
+    size_t length =
+        query != nullptr ? (size_t)(query - header) : strlen(header);
     char *path = url_decode_query(arena, header, length);
     char *slash;
 
-    if (path == NULL) {
+    if (path == nullptr) {
         return false;
     }
     path += path[0] == '/' ? 1 : 0;
     slash = strchr(path, '/');
-    if (slash == NULL || slash == path || slash[1] == '\0') {
+    if (slash == nullptr || slash == path || slash[1] == '\0') {
         return false;
     }
     *slash = '\0';
     *ret_source = (struct source_address){
         .bucket_name = path,
         .key = address_trim_key(slash + 1),
-        .version_id = query != NULL ? query + strlen(VERSION_QUERY) : NULL,
+        .version_id =
+            query != nullptr ? query + strlen(VERSION_QUERY) : nullptr,
     };
     return true;
 }

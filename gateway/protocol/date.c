@@ -53,7 +53,7 @@ bool date_parse_http(const char *text, int64_t *ret_time_s)
         struct tm fields = { 0 };
         const char *end = strptime(text, formats[i], &fields);
 
-        if (end != NULL && *end == '\0') {
+        if (end != nullptr && *end == '\0') {
             return join(fields, ret_time_s);
         }
     }
@@ -77,7 +77,7 @@ static const char *parse_iso_fields(const char *text,
                                     struct tm *fields,
                                     int *ret_ms)
 {
-    const char *end = NULL;
+    const char *end = nullptr;
 
     *ret_ms = 0;
     if (has_shape(text, "00000000T000000Z")) {
@@ -85,7 +85,7 @@ static const char *parse_iso_fields(const char *text,
     } else if (has_shape(text, "0000-00-00T00:00:00")) {
         end = strptime(text, "%Y-%m-%dT%H:%M:%S", fields);
     }
-    if (end != NULL && has_shape(end, ".0")) {
+    if (end != nullptr && has_shape(end, ".0")) {
         for (int weight = 100; has_shape(++end, "0"); weight /= 10) {
             *ret_ms += (*end - '0') * weight;
         }
@@ -99,7 +99,8 @@ bool date_parse_iso(const char *text, int64_t *ret_time_s)
     int ms;
     const char *zone = parse_iso_fields(text, &fields, &ms);
 
-    return zone != NULL && strcmp(zone, "Z") == 0 && join(fields, ret_time_s);
+    return zone != nullptr && strcmp(zone, "Z") == 0 &&
+           join(fields, ret_time_s);
 }
 
 char *date_format_iso_ms(struct arena *arena, int64_t time_ms)
@@ -119,9 +120,9 @@ bool date_parse_iso_ms(const char *text, int64_t *ret_time_ms)
     int64_t time_s;
     int ms;
     const char *zone = parse_iso_fields(text, &fields, &ms);
-    const char *end = zone != NULL ? strptime(zone, "%z", &fields) : NULL;
+    const char *end = zone != nullptr ? strptime(zone, "%z", &fields) : nullptr;
 
-    if (end == NULL || *end != '\0' || !join(fields, &time_s)) {
+    if (end == nullptr || *end != '\0' || !join(fields, &time_s)) {
         return false;
     }
     *ret_time_ms = time_s * MS_PER_S + ms;

@@ -33,7 +33,7 @@ static char *decode(struct arena *arena,
     char *decoded = arena_reserve(arena, size + 1);
 
     return encoding_from_percent(text, size, plus, decoded) == 0 ? decoded
-                                                                 : NULL;
+                                                                 : nullptr;
 }
 
 char *url_decode(struct arena *arena, const char *text, size_t size)

@@ -14,7 +14,7 @@ bool network_parse(const char *text, struct network *ret_network)
         return false;
     }
     memcpy(address, text, size);
-    *ret_network = strchr(address, ':') != NULL
+    *ret_network = strchr(address, ':') != nullptr
                        ? (struct network){ .family = AF_INET6, .n_bits = 128 }
                        : (struct network){ .family = AF_INET, .n_bits = 32 };
     return inet_pton(ret_network->family, address, ret_network->address) == 1 &&

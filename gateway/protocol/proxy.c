@@ -9,13 +9,8 @@
 #include "gateway/protocol/network.h"
 
 static const char *const forwarding_headers[] = {
-    "forwarded",
-    "via",
-    "x-forwarded-for",
-    "x-forwarded-host",
-    "x-forwarded-proto",
-    "x-real-ip",
-    NULL,
+    "forwarded",         "via",       "x-forwarded-for", "x-forwarded-host",
+    "x-forwarded-proto", "x-real-ip", nullptr,
 };
 
 /* An IPv4 client of an IPv6 socket gets its IPv4 address. */
@@ -51,7 +46,7 @@ static const char *peer_address(const struct s3_request *request)
 
 static bool is_listed(const char *const *proxies, const char *address)
 {
-    for (; proxies != NULL && *proxies != NULL; proxies++) {
+    for (; proxies != nullptr && *proxies != nullptr; proxies++) {
         if (network_contains(*proxies, address)) {
             return true;
         }
@@ -73,12 +68,12 @@ static bool is_forwarded(const struct http_request *http)
 static char *take_last(struct arena *arena, char **list)
 {
     char *comma = strrchr(*list, ',');
-    char *item = text_trim(arena, comma != NULL ? comma + 1 : *list, " \t");
+    char *item = text_trim(arena, comma != nullptr ? comma + 1 : *list, " \t");
 
-    if (comma != NULL) {
+    if (comma != nullptr) {
         *comma = '\0';
     } else {
-        *list = NULL;
+        *list = nullptr;
     }
     return item;
 }
@@ -95,9 +90,9 @@ static const char *parse_hop(struct arena *arena, char *text)
     } else if (strchr(text, ':') == strrchr(text, ':')) {
         *strchrnul(text, ':') = '\0';
     }
-    return strchr(text, '/') == NULL && network_parse(text, &host)
+    return strchr(text, '/') == nullptr && network_parse(text, &host)
                ? print_address(arena, host.family, host.address)
-               : NULL;
+               : nullptr;
 }
 
 static void follow_hops(struct s3_request *request,
@@ -108,12 +103,12 @@ static void follow_hops(struct s3_request *request,
         const char *address =
             parse_hop(request->arena, take_last(request->arena, &hops));
 
-        if (address == NULL) {
+        if (address == nullptr) {
             request->is_address_unknown = true;
             return;
         }
         request->client_address = address;
-    } while (hops != NULL && is_listed(proxies, request->client_address));
+    } while (hops != nullptr && is_listed(proxies, request->client_address));
 }
 
 void proxy_find_client(struct s3_request *request, const char *const *proxies)
@@ -129,12 +124,12 @@ void proxy_find_client(struct s3_request *request, const char *const *proxies)
         return;
     }
     hops = http_header(http, "x-forwarded-for");
-    if (hops != NULL) {
+    if (hops != nullptr) {
         request->is_address_unknown = false;
         follow_hops(request, proxies, arena_strdup(request->arena, hops));
     }
     scheme = http_header(http, "x-forwarded-proto");
-    if (scheme != NULL) {
+    if (scheme != nullptr) {
         char *schemes = arena_strdup(request->arena, scheme);
 
         request->is_secure =

@@ -16,7 +16,7 @@ struct s3_error_detail {
 
 enum s3_error s3_reply_empty(struct s3_request *request, unsigned status)
 {
-    http_respond(request->http, status, NULL, 0);
+    http_respond(request->http, status, nullptr, 0);
     return S3_OK;
 }
 
@@ -70,7 +70,7 @@ void s3_add_error_detail(struct s3_request *request,
 {
     struct s3_error_detail **link = &request->error_details;
 
-    while (*link != NULL) {
+    while (*link != nullptr) {
         link = &(*link)->next;
     }
     *link = ARENA_NEW(request->arena, struct s3_error_detail, 1);
@@ -83,7 +83,7 @@ static void add_printable(struct xml_writer *xml,
                           const char *name,
                           const char *value)
 {
-    if (value != NULL) {
+    if (value != nullptr) {
         char *copy = arena_strdup(xml->text.arena, value);
 
         for (char *c = copy; *c != '\0'; c++) {
@@ -152,7 +152,7 @@ void s3_reply_error(struct s3_request *request, enum s3_error error)
     xml_add(&xml, "Code", info->code);
     add_printable(&xml, "Message", s3_error_message(request, error));
     for (const struct s3_error_detail *detail = request->error_details;
-         detail != NULL; detail = detail->next) {
+         detail != nullptr; detail = detail->next) {
         add_printable(&xml, detail->name, detail->value);
     }
     add_printable(&xml, "BucketName", request->bucket_name);

@@ -12,7 +12,7 @@ const char *s3_header(const struct s3_request *request, const char *name)
             return request->headers[i].value;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 const char *s3_param(const struct s3_request *request, const char *name)
@@ -22,7 +22,7 @@ const char *s3_param(const struct s3_request *request, const char *name)
             return request->params[i].value;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 enum s3_error s3_param_number(struct s3_request *request,
@@ -32,7 +32,7 @@ enum s3_error s3_param_number(struct s3_request *request,
 {
     const char *value = s3_param(request, name);
 
-    if (value != NULL && !decimal_parse(value, max, number)) {
+    if (value != nullptr && !decimal_parse(value, max, number)) {
         return s3_fail(request, S3_INVALID_ARGUMENT,
                        "The parameter %s must be a number from 0 to %" PRIu64
                        ".",

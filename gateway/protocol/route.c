@@ -97,7 +97,7 @@ static const char *const subresources[] = {
     "object-lock", "ownershipControls", "policy", "policyStatus",
     "publicAccessBlock", "renameObject", "replication", "requestPayment",
     "restore", "retention", "select", "session", "tagging", "torrent",
-    "uploadId", "uploads", "versioning", "versions", "website", NULL,
+    "uploadId", "uploads", "versioning", "versions", "website", nullptr,
     /* clang-format on */
 };
 
@@ -109,7 +109,7 @@ static const char *const arguments[] = {
     "fetch-owner", "key-marker", "marker", "max-buckets", "max-keys",
     "max-parts", "max-uploads", "part-number-marker", "partNumber", "prefix",
     "start-after", "upload-id-marker", "version-id-marker", "versionId",
-    NULL,
+    nullptr,
     /* clang-format on */
 };
 
@@ -142,7 +142,7 @@ static bool is_subresource(const struct s3_request *request,
     if (text_is_among(param->name, subresources)) {
         return true;
     }
-    if (request->key != NULL &&
+    if (request->key != nullptr &&
         (is_method(request, "GET") || is_method(request, "HEAD"))) {
         return false;
     }
@@ -176,10 +176,10 @@ static enum s3_operation find_operation(const struct s3_request *request,
     const struct route *routes = service_routes;
     size_t n = COUNT(service_routes);
 
-    if (request->key != NULL) {
+    if (request->key != nullptr) {
         routes = object_routes;
         n = COUNT(object_routes);
-    } else if (request->bucket_name != NULL) {
+    } else if (request->bucket_name != nullptr) {
         routes = bucket_routes;
         n = COUNT(bucket_routes);
     }
@@ -200,7 +200,7 @@ static enum s3_operation refine(const struct s3_request *request,
         strcmp(s3_param(request, "list-type"), "2") != 0) {
         return S3_OP_LIST_OBJECTS;
     }
-    if (s3_header(request, "x-amz-copy-source") == NULL) {
+    if (s3_header(request, "x-amz-copy-source") == nullptr) {
         return operation;
     }
     if (operation == S3_OP_PUT_OBJECT) {
@@ -218,11 +218,11 @@ static enum s3_error refuse_stray_arguments(struct s3_request *request)
                          operation == S3_OP_DELETE_BUCKET;
 
     if ((takes_neither || operation == S3_OP_DELETE_OBJECT) &&
-        s3_param(request, "partNumber") != NULL) {
+        s3_param(request, "partNumber") != nullptr) {
         return s3_fail(request, S3_INVALID_ARGUMENT,
                        "The parameter partNumber requires uploadId.");
     }
-    if (takes_neither && s3_param(request, "versionId") != NULL) {
+    if (takes_neither && s3_param(request, "versionId") != nullptr) {
         return s3_fail(request, S3_INVALID_ARGUMENT,
                        "%s does not accept the parameter versionId.",
                        s3_operation_name(operation));
@@ -264,13 +264,14 @@ enum s3_error s3_route(struct s3_request *request, const char *domain)
         return error;
     }
     if (is_method(request, "OPTIONS") &&
-        (request->bucket_name != NULL || request->default_cors != NULL)) {
+        (request->bucket_name != nullptr || request->default_cors != nullptr)) {
         request->operation = S3_OP_PREFLIGHT;
         return S3_OK;
     }
-    if (request->bucket_name == NULL &&
+    if (request->bucket_name == nullptr &&
         (is_method(request, "POST") ||
-         (is_method(request, "GET") && s3_param(request, "Action") != NULL))) {
+         (is_method(request, "GET") &&
+          s3_param(request, "Action") != nullptr))) {
         request->operation = S3_OP_ASSUME_ROLE;
         return S3_OK;
     }
@@ -314,24 +315,24 @@ static bool begins_object(enum s3_operation operation)
 static enum s3_error check_encryption(struct s3_request *request)
 {
     const char *cipher = s3_header(request, SSE);
-    bool is_sse_c = s3_header(request, SSE "-customer-algorithm") != NULL;
+    bool is_sse_c = s3_header(request, SSE "-customer-algorithm") != nullptr;
 
-    if (is_sse_c ? cipher != NULL
-                 : s3_header(request, SSE "-customer-key") != NULL) {
+    if (is_sse_c ? cipher != nullptr
+                 : s3_header(request, SSE "-customer-key") != nullptr) {
         return s3_fail(request, S3_INVALID_ARGUMENT,
                        "The headers for encryption are incomplete or "
                        "contradict each other.");
     }
     if (request->operation == S3_OP_POST_OBJECT &&
-        http_header(request->http, SSE) != NULL) {
+        http_header(request->http, SSE) != nullptr) {
         return s3_fail(request, S3_NOT_IMPLEMENTED,
                        "A form must have " SSE " as a field, not as a header.");
     }
-    if (cipher != NULL && text_starts_with(cipher, "aws:kms")) {
+    if (cipher != nullptr && text_starts_with(cipher, "aws:kms")) {
         return s3_fail(request, S3_NOT_IMPLEMENTED,
                        "KMS is not implemented. Use AES256.");
     }
-    if (cipher != NULL && !begins_object(request->operation)) {
+    if (cipher != nullptr && !begins_object(request->operation)) {
         return s3_fail(request, S3_INVALID_ARGUMENT,
                        SSE " does not apply to this operation.");
     }

@@ -57,7 +57,7 @@ static const char *name_for_setting(const struct s3_request *request,
     const char *method = request->http->method;
 
     if (has_ids && strcmp(method, "GET") == 0 &&
-        s3_param(request, "id") == NULL) {
+        s3_param(request, "id") == nullptr) {
         return arena_printf(request->arena, "List%ss", noun);
     }
     for (size_t i = 0; i < COUNT(verbs); i++) {
@@ -65,22 +65,22 @@ static const char *name_for_setting(const struct s3_request *request,
             return arena_printf(request->arena, "%s%s", verbs[i].verb, noun);
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 const char *unimplemented_name(const struct s3_request *request)
 {
     for (size_t i = 0; i < COUNT(others); i++) {
         if (strcmp(request->http->method, others[i].method) == 0 &&
-            s3_param(request, others[i].subresource) != NULL) {
+            s3_param(request, others[i].subresource) != nullptr) {
             return others[i].name;
         }
     }
-    for (size_t i = 0; i < COUNT(settings) && request->key == NULL; i++) {
-        if (s3_param(request, settings[i].subresource) != NULL) {
+    for (size_t i = 0; i < COUNT(settings) && request->key == nullptr; i++) {
+        if (s3_param(request, settings[i].subresource) != nullptr) {
             return name_for_setting(request, settings[i].noun,
                                     settings[i].has_ids);
         }
     }
-    return NULL;
+    return nullptr;
 }

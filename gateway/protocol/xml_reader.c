@@ -30,7 +30,7 @@ static const char *skip_prefix(const char *name)
 {
     const char *colon = strchr(name, ':');
 
-    return colon != NULL ? colon + 1 : name;
+    return colon != nullptr ? colon + 1 : name;
 }
 
 static void on_start(void *context, const char *name, const char **attributes)
@@ -48,7 +48,7 @@ static void on_start(void *context, const char *name, const char **attributes)
     node = ARENA_NEW(arena, struct xml_node, 1);
     node->name = arena_strdup(arena, skip_prefix(name));
     node->text = "";
-    for (; attributes[0] != NULL; attributes += 2) {
+    for (; attributes[0] != nullptr; attributes += 2) {
         if (strcmp(skip_prefix(attributes[0]), "type") == 0) {
             node->type = arena_strdup(arena, attributes[1]);
         }
@@ -66,8 +66,8 @@ static void on_text(void *context, const char *data, int size)
     struct tree_builder *builder = context;
     struct xml_node *node = builder->open[builder->depth].node;
 
-    for (int i = 0; i < size && node != NULL && !node->has_text; i++) {
-        node->has_text = strchr(" \t\r\n", data[i]) == NULL;
+    for (int i = 0; i < size && node != nullptr && !node->has_text; i++) {
+        node->has_text = strchr(" \t\r\n", data[i]) == nullptr;
     }
     text_add_bytes(&builder->text, data, (size_t)size);
 }
@@ -83,7 +83,7 @@ static void on_end(void *context, const char *name)
         return;
     }
     node = builder->open[builder->depth--].node;
-    if (node->children == NULL && text->size > 0) {
+    if (node->children == nullptr && text->size > 0) {
         node->text = arena_copy(text->arena, text->data, text->size);
     }
 }
@@ -106,14 +106,14 @@ const struct xml_node *xml_parse(struct arena *arena,
                                  size_t size,
                                  const char *root_name)
 {
-    const struct xml_node *root = NULL;
+    const struct xml_node *root = nullptr;
     struct tree_builder builder = { .open[0].next_child = &root,
                                     .text.arena = arena };
     enum XML_Status status;
 
-    builder.parser = size <= XML_SIZE_MAX ? XML_ParserCreate(NULL) : NULL;
-    if (builder.parser == NULL) {
-        return NULL;
+    builder.parser = size <= XML_SIZE_MAX ? XML_ParserCreate(nullptr) : nullptr;
+    if (builder.parser == nullptr) {
+        return nullptr;
     }
     XML_SetUserData(builder.parser, &builder);
     XML_SetElementHandler(builder.parser, on_start, on_end);
@@ -121,9 +121,9 @@ const struct xml_node *xml_parse(struct arena *arena,
     XML_SetStartDoctypeDeclHandler(builder.parser, on_doctype);
     status = XML_Parse(builder.parser, data, (int)size, XML_TRUE);
     XML_ParserFree(builder.parser);
-    if (status != XML_STATUS_OK || root == NULL ||
+    if (status != XML_STATUS_OK || root == nullptr ||
         strcmp(root->name, root_name) != 0) {
-        return NULL;
+        return nullptr;
     }
     return root;
 }
@@ -132,7 +132,7 @@ const struct xml_node *xml_parse(struct arena *arena,
 static const struct xml_node *find(const struct xml_node *node,
                                    const char *name)
 {
-    while (node != NULL && strcmp(node->name, name) != 0) {
+    while (node != nullptr && strcmp(node->name, name) != 0) {
         node = node->next;
     }
     return node;
@@ -141,7 +141,7 @@ static const struct xml_node *find(const struct xml_node *node,
 const struct xml_node *xml_child(const struct xml_node *parent,
                                  const char *name)
 {
-    return parent != NULL ? find(parent->children, name) : NULL;
+    return parent != nullptr ? find(parent->children, name) : nullptr;
 }
 
 const struct xml_node *xml_next(const struct xml_node *node)
@@ -153,15 +153,15 @@ const char *xml_child_text(const struct xml_node *parent, const char *name)
 {
     const struct xml_node *child = xml_child(parent, name);
 
-    return child != NULL ? child->text : NULL;
+    return child != nullptr ? child->text : nullptr;
 }
 
 size_t xml_count(const struct xml_node *parent, const char *name)
 {
     size_t n = 0;
 
-    for (const struct xml_node *child = xml_child(parent, name); child != NULL;
-         child = xml_next(child)) {
+    for (const struct xml_node *child = xml_child(parent, name);
+         child != nullptr; child = xml_next(child)) {
         n++;
     }
     return n;

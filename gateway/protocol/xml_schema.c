@@ -20,8 +20,8 @@ struct element {
 static const struct element unchecked[] = { { 0 } };
 
 static const struct element tag[] = {
-    { "Key", ONCE, NULL },
-    { "Value", ONCE, NULL },
+    { "Key", ONCE, nullptr },
+    { "Value", ONCE, nullptr },
     { 0 },
 };
 
@@ -36,16 +36,16 @@ static const struct element tagging[] = {
 };
 
 static const struct element grantee[] = {
-    { "ID", ONCE, NULL },
-    { "DisplayName", ONCE, NULL },
-    { "URI", ONCE, NULL },
-    { "EmailAddress", ONCE, NULL },
+    { "ID", ONCE, nullptr },
+    { "DisplayName", ONCE, nullptr },
+    { "URI", ONCE, nullptr },
+    { "EmailAddress", ONCE, nullptr },
     { 0 },
 };
 
 static const struct element grant[] = {
     { "Grantee", ONCE, grantee },
-    { "Permission", ONCE, NULL },
+    { "Permission", ONCE, nullptr },
     { 0 },
 };
 
@@ -55,8 +55,8 @@ static const struct element grants[] = {
 };
 
 static const struct element owner[] = {
-    { "ID", ONCE, NULL },
-    { "DisplayName", ONCE, NULL },
+    { "ID", ONCE, nullptr },
+    { "DisplayName", ONCE, nullptr },
     { 0 },
 };
 
@@ -67,7 +67,7 @@ static const struct element acl[] = {
 };
 
 static const struct element ownership_rule[] = {
-    { "ObjectOwnership", ONCE, NULL },
+    { "ObjectOwnership", ONCE, nullptr },
     { 0 },
 };
 
@@ -77,20 +77,20 @@ static const struct element ownership[] = {
 };
 
 static const struct element public_access[] = {
-    { "BlockPublicAcls", ONCE, NULL },
-    { "IgnorePublicAcls", ONCE, NULL },
-    { "BlockPublicPolicy", ONCE, NULL },
-    { "RestrictPublicBuckets", ONCE, NULL },
+    { "BlockPublicAcls", ONCE, nullptr },
+    { "IgnorePublicAcls", ONCE, nullptr },
+    { "BlockPublicPolicy", ONCE, nullptr },
+    { "RestrictPublicBuckets", ONCE, nullptr },
     { 0 },
 };
 
 static const struct element cors_rule[] = {
-    { "ID", ONCE, NULL },
-    { "AllowedHeader", MANY, NULL },
-    { "AllowedMethod", MANY, NULL },
-    { "AllowedOrigin", MANY, NULL },
-    { "ExposeHeader", MANY, NULL },
-    { "MaxAgeSeconds", ONCE, NULL },
+    { "ID", ONCE, nullptr },
+    { "AllowedHeader", MANY, nullptr },
+    { "AllowedMethod", MANY, nullptr },
+    { "AllowedOrigin", MANY, nullptr },
+    { "ExposeHeader", MANY, nullptr },
+    { "MaxAgeSeconds", ONCE, nullptr },
     { 0 },
 };
 
@@ -100,7 +100,7 @@ static const struct element cors[] = {
 };
 
 static const struct element new_bucket[] = {
-    { "LocationConstraint", ONCE, NULL },
+    { "LocationConstraint", ONCE, nullptr },
     { "Tags", ONCE, tag_set },
     { "Location", ONCE, unchecked },
     { "Bucket", ONCE, unchecked },
@@ -108,20 +108,20 @@ static const struct element new_bucket[] = {
 };
 
 static const struct element versioning[] = {
-    { "Status", ONCE, NULL },
-    { "MfaDelete", ONCE, NULL },
+    { "Status", ONCE, nullptr },
+    { "MfaDelete", ONCE, nullptr },
     { 0 },
 };
 
 static const struct element cipher[] = {
-    { "SSEAlgorithm", ONCE, NULL },
-    { "KMSMasterKeyID", ONCE, NULL },
+    { "SSEAlgorithm", ONCE, nullptr },
+    { "KMSMasterKeyID", ONCE, nullptr },
     { 0 },
 };
 
 static const struct element encryption_rule[] = {
     { "ApplyServerSideEncryptionByDefault", ONCE, cipher },
-    { "BucketKeyEnabled", ONCE, NULL },
+    { "BucketKeyEnabled", ONCE, nullptr },
     { 0 },
 };
 
@@ -131,9 +131,9 @@ static const struct element encryption[] = {
 };
 
 static const struct element default_retention[] = {
-    { "Mode", ONCE, NULL },
-    { "Days", ONCE, NULL },
-    { "Years", ONCE, NULL },
+    { "Mode", ONCE, nullptr },
+    { "Days", ONCE, nullptr },
+    { "Years", ONCE, nullptr },
     { 0 },
 };
 
@@ -143,90 +143,90 @@ static const struct element lock_rule[] = {
 };
 
 static const struct element object_lock[] = {
-    { "ObjectLockEnabled", ONCE, NULL },
+    { "ObjectLockEnabled", ONCE, nullptr },
     { "Rule", ONCE, lock_rule },
     { 0 },
 };
 
 static const struct element retention[] = {
-    { "Mode", ONCE, NULL },
-    { "RetainUntilDate", ONCE, NULL },
+    { "Mode", ONCE, nullptr },
+    { "RetainUntilDate", ONCE, nullptr },
     { 0 },
 };
 
 static const struct element legal_hold[] = {
-    { "Status", ONCE, NULL },
+    { "Status", ONCE, nullptr },
     { 0 },
 };
 
 static const struct element deleted_object[] = {
-    { "Key", ONCE, NULL },
-    { "VersionId", ONCE, NULL },
-    { "ETag", ONCE, NULL },
-    { "Size", ONCE, NULL },
-    { "LastModifiedTime", ONCE, NULL },
+    { "Key", ONCE, nullptr },
+    { "VersionId", ONCE, nullptr },
+    { "ETag", ONCE, nullptr },
+    { "Size", ONCE, nullptr },
+    { "LastModifiedTime", ONCE, nullptr },
     { 0 },
 };
 
 static const struct element deletion[] = {
     { "Object", MANY, deleted_object },
-    { "Quiet", ONCE, NULL },
+    { "Quiet", ONCE, nullptr },
     { 0 },
 };
 
 static const struct element conditions[] = {
-    { "Prefix", ONCE, NULL },
+    { "Prefix", ONCE, nullptr },
     { "Tag", MANY, tag },
-    { "ObjectSizeGreaterThan", ONCE, NULL },
-    { "ObjectSizeLessThan", ONCE, NULL },
+    { "ObjectSizeGreaterThan", ONCE, nullptr },
+    { "ObjectSizeLessThan", ONCE, nullptr },
     { 0 },
 };
 
 static const struct element filter[] = {
-    { "Prefix", ONCE, NULL },
+    { "Prefix", ONCE, nullptr },
     { "Tag", ONCE, tag },
-    { "ObjectSizeGreaterThan", ONCE, NULL },
-    { "ObjectSizeLessThan", ONCE, NULL },
+    { "ObjectSizeGreaterThan", ONCE, nullptr },
+    { "ObjectSizeLessThan", ONCE, nullptr },
     { "And", ONCE, conditions },
     { 0 },
 };
 
 static const struct element expiration[] = {
-    { "Days", ONCE, NULL },
-    { "Date", ONCE, NULL },
-    { "ExpiredObjectDeleteMarker", ONCE, NULL },
+    { "Days", ONCE, nullptr },
+    { "Date", ONCE, nullptr },
+    { "ExpiredObjectDeleteMarker", ONCE, nullptr },
     { 0 },
 };
 
 static const struct element noncurrent[] = {
-    { "NoncurrentDays", ONCE, NULL },
-    { "NewerNoncurrentVersions", ONCE, NULL },
+    { "NoncurrentDays", ONCE, nullptr },
+    { "NewerNoncurrentVersions", ONCE, nullptr },
     { 0 },
 };
 
 static const struct element transition[] = {
-    { "Days", ONCE, NULL },
-    { "Date", ONCE, NULL },
-    { "StorageClass", ONCE, NULL },
+    { "Days", ONCE, nullptr },
+    { "Date", ONCE, nullptr },
+    { "StorageClass", ONCE, nullptr },
     { 0 },
 };
 
 static const struct element noncurrent_transition[] = {
-    { "NoncurrentDays", ONCE, NULL },
-    { "NewerNoncurrentVersions", ONCE, NULL },
-    { "StorageClass", ONCE, NULL },
+    { "NoncurrentDays", ONCE, nullptr },
+    { "NewerNoncurrentVersions", ONCE, nullptr },
+    { "StorageClass", ONCE, nullptr },
     { 0 },
 };
 
 static const struct element uploads[] = {
-    { "DaysAfterInitiation", ONCE, NULL },
+    { "DaysAfterInitiation", ONCE, nullptr },
     { 0 },
 };
 
 static const struct element lifecycle_rule[] = {
-    { "ID", ONCE, NULL },
-    { "Status", ONCE, NULL },
-    { "Prefix", ONCE, NULL },
+    { "ID", ONCE, nullptr },
+    { "Status", ONCE, nullptr },
+    { "Prefix", ONCE, nullptr },
     { "Filter", ONCE, filter },
     { "Expiration", ONCE, expiration },
     { "NoncurrentVersionExpiration", ONCE, noncurrent },
@@ -242,8 +242,8 @@ static const struct element lifecycle[] = {
 };
 
 static const struct element filter_rule[] = {
-    { "Name", ONCE, NULL },
-    { "Value", ONCE, NULL },
+    { "Name", ONCE, nullptr },
+    { "Value", ONCE, nullptr },
     { 0 },
 };
 
@@ -258,25 +258,25 @@ static const struct element key_filter[] = {
 };
 
 static const struct element queue_rule[] = {
-    { "Id", ONCE, NULL },
-    { "Queue", ONCE, NULL },
-    { "Event", MANY, NULL },
+    { "Id", ONCE, nullptr },
+    { "Queue", ONCE, nullptr },
+    { "Event", MANY, nullptr },
     { "Filter", ONCE, key_filter },
     { 0 },
 };
 
 static const struct element topic_rule[] = {
-    { "Id", ONCE, NULL },
-    { "Topic", ONCE, NULL },
-    { "Event", MANY, NULL },
+    { "Id", ONCE, nullptr },
+    { "Topic", ONCE, nullptr },
+    { "Event", MANY, nullptr },
     { "Filter", ONCE, key_filter },
     { 0 },
 };
 
 static const struct element function_rule[] = {
-    { "Id", ONCE, NULL },
-    { "CloudFunction", ONCE, NULL },
-    { "Event", MANY, NULL },
+    { "Id", ONCE, nullptr },
+    { "CloudFunction", ONCE, nullptr },
+    { "Event", MANY, nullptr },
     { "Filter", ONCE, key_filter },
     { 0 },
 };
@@ -290,15 +290,15 @@ static const struct element notification[] = {
 };
 
 static const struct element retrieval[] = {
-    { "Tier", ONCE, NULL },
+    { "Tier", ONCE, nullptr },
     { 0 },
 };
 
 static const struct element restore[] = {
-    { "Days", ONCE, NULL },
-    { "Description", ONCE, NULL },
+    { "Days", ONCE, nullptr },
+    { "Description", ONCE, nullptr },
     { "GlacierJobParameters", ONCE, retrieval },
-    { "Tier", ONCE, NULL },
+    { "Tier", ONCE, nullptr },
     { 0 },
 };
 
@@ -324,12 +324,12 @@ static const struct element documents[] = {
 
 static const struct element *find(const struct element *list, const char *name)
 {
-    for (; list != NULL && list->name != NULL; list++) {
+    for (; list != nullptr && list->name != nullptr; list++) {
         if (strcmp(list->name, name) == 0) {
             return list;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static enum s3_error check(struct s3_request *request,
@@ -341,20 +341,20 @@ static enum s3_error check(struct s3_request *request,
     if (allowed == unchecked) {
         return S3_OK;
     }
-    if (allowed != NULL && parent->has_text) {
+    if (allowed != nullptr && parent->has_text) {
         return s3_fail(request, S3_MALFORMED_XML, "%s cannot contain text.",
                        parent->name);
     }
     for (const struct xml_node *child = parent->children;
-         child != NULL && error == S3_OK; child = child->next) {
+         child != nullptr && error == S3_OK; child = child->next) {
         const struct element *element = find(allowed, child->name);
 
-        if (element == NULL) {
+        if (element == nullptr) {
             return s3_fail(request, S3_MALFORMED_XML,
                            "The element %s is not supported in %s.",
                            child->name, parent->name);
         }
-        if (element->occurs == ONCE && xml_next(child) != NULL) {
+        if (element->occurs == ONCE && xml_next(child) != nullptr) {
             return s3_fail(request, S3_MALFORMED_XML,
                            "%s has more than one %s.", parent->name,
                            child->name);
@@ -369,10 +369,10 @@ enum s3_error xml_schema_check(struct s3_request *request,
 {
     const struct element *document;
 
-    if (root == NULL) {
+    if (root == nullptr) {
         return S3_MALFORMED_XML;
     }
     document = find(documents, root->name);
-    assert(document != NULL);
+    assert(document != nullptr);
     return check(request, root, document->children);
 }

@@ -158,7 +158,7 @@ void xml_add_text(struct xml_writer *xml, const char *value)
 
 void xml_add(struct xml_writer *xml, const char *name, const char *value)
 {
-    if (value != NULL) {
+    if (value != nullptr) {
         xml_open(xml, name);
         xml_add_text(xml, value);
         xml_close(xml);

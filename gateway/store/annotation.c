@@ -101,23 +101,23 @@ static void take_extended_checksum(Gabion__S3__Content *content)
 {
     const Gabion__S3__ExtendedChecksum *extended = content->extended_checksum;
 
-    if (extended != NULL && extended->algorithm < N_S3_CHECKSUM_ALGORITHMS &&
+    if (extended != nullptr && extended->algorithm < N_S3_CHECKSUM_ALGORITHMS &&
         content->checksum_algorithm == S3_CHECKSUM_NONE) {
         content->checksum_algorithm = extended->algorithm;
         content->checksum = extended->checksum;
         content->part_checksums = extended->part_checksums;
     }
-    content->extended_checksum = NULL;
+    content->extended_checksum = nullptr;
 }
 
 /* Add the members that an encoder may omit. Returns false if the object is
  * inconsistent. */
 static bool complete_object(struct arena *arena, Gabion__S3__Object *object)
 {
-    if (object->acl == NULL) {
+    if (object->acl == nullptr) {
         object->acl = new_acl(arena);
     }
-    if (object->content == NULL) {
+    if (object->content == nullptr) {
         object->content = new_content(arena);
     }
     take_extended_checksum(object->content);
@@ -128,14 +128,14 @@ static bool complete(struct arena *arena, Gabion__S3__Annotation *annotation)
 {
     Gabion__S3__Upload *upload = annotation->upload;
 
-    if (annotation->bucket != NULL && annotation->bucket->acl == NULL) {
+    if (annotation->bucket != nullptr && annotation->bucket->acl == nullptr) {
         annotation->bucket->acl = new_acl(arena);
     }
-    if (upload != NULL &&
-        (upload->object == NULL || !complete_object(arena, upload->object))) {
+    if (upload != nullptr && (upload->object == nullptr ||
+                              !complete_object(arena, upload->object))) {
         return false;
     }
-    return annotation->object == NULL ||
+    return annotation->object == nullptr ||
            complete_object(arena, annotation->object);
 }
 
@@ -151,7 +151,7 @@ int annotation_decode(struct arena *arena,
     }
     annotation = arena_unpack(arena, &gabion__s3__annotation__descriptor,
                               bytes.data, bytes.size);
-    if (annotation == NULL || annotation->format != FORMAT ||
+    if (annotation == nullptr || annotation->format != FORMAT ||
         !complete(arena, annotation)) {
         return -EBADMSG;
     }

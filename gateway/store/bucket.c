@@ -48,7 +48,7 @@ static int decode(struct arena *arena,
     if (rc != 0) {
         return rc;
     }
-    if (annotation->bucket == NULL) {
+    if (annotation->bucket == nullptr) {
         annotation->bucket = annotation_new_bucket(arena);
     }
     bucket->settings = annotation->bucket;
@@ -65,7 +65,7 @@ enum s3_error bucket_load(struct s3_request *request,
     Gabion__S3__Annotation *annotation;
     int rc;
 
-    if (key_defect(name) != NULL || strchr(name, '/') != NULL) {
+    if (key_defect(name) != nullptr || strchr(name, '/') != nullptr) {
         return S3_NO_SUCH_BUCKET;
     }
     bucket->name = name;
@@ -126,20 +126,20 @@ enum s3_error bucket_create(struct s3_request *request,
 {
     Gabion__S3__Annotation *annotation = annotation_new(request->arena);
     struct fs_name entry = { .name = name };
-    struct bucket *bucket = NULL;
+    struct bucket *bucket = nullptr;
     int rc = store_make_root(request->store, &entry.parent);
 
     settings->created_ns = clock_real_ns();
     annotation->bucket = settings;
     properties.annotation = annotation_encode(request->arena, annotation);
     if (rc == 0) {
-        rc = fs_whole_mkdir(request->store->client, entry, &properties, NULL,
-                            NULL);
+        rc = fs_whole_mkdir(request->store->client, entry, &properties, nullptr,
+                            nullptr);
     }
     if (rc == 0 &&
         settings->versioning != GABION__S3__BUCKET__VERSIONING__UNVERSIONED &&
         bucket_load(request, name, &bucket) == S3_OK) {
-        assert(bucket != NULL);
+        assert(bucket != nullptr);
         (void)!bucket_begin_history(request->store, bucket);
     }
     if (rc == -EEXIST) {
@@ -252,10 +252,10 @@ void bucket_prune_reserved(const struct store *store,
                            strlen(outer.name), &inner.parent);
 
     if (rc == 0) {
-        rc = fs_whole_rmdir(store->client, inner, NULL);
+        rc = fs_whole_rmdir(store->client, inner, nullptr);
     }
     if (rc == 0) {
-        rc = fs_whole_rmdir(store->client, outer, NULL);
+        rc = fs_whole_rmdir(store->client, outer, nullptr);
     }
     (void)rc;
 }

@@ -19,7 +19,7 @@ int change_look(struct change *change)
     int rc = tree_lookup(change_tree(change), change->key, &info);
 
     change->occupant = (struct object){ 0 };
-    change->current = NULL;
+    change->current = nullptr;
     if (rc != 0) {
         return rc == -ENOENT || rc == -ENOTDIR ? 0 : rc;
     }
@@ -74,7 +74,7 @@ int change_remove_current(const struct change *change)
         return rc == -ENOTDIR ? -ENOENT : rc;
     }
     return fs_whole_remove(change->store->client, name,
-                           change_unchanged(change), NULL);
+                           change_unchanged(change), nullptr);
 }
 
 int change_set_folder(struct change *change, Gabion__S3__Object *record)
@@ -86,7 +86,7 @@ int change_set_folder(struct change *change, Gabion__S3__Object *record)
                             : -ENOENT;
 
     if (rc == 0) {
-        rc = intent_begin(change, (struct intent){ .is_put = record != NULL,
+        rc = intent_begin(change, (struct intent){ .is_put = record != nullptr,
                                                    .ino = info->ino });
     }
     if (rc != 0) {
@@ -108,8 +108,8 @@ static int prepare(struct change *change)
         change->versioning != GABION__S3__BUCKET__VERSIONING__UNVERSIONED;
 
     change->occupant = (struct object){ 0 };
-    change->current = NULL;
-    if (rc != 0 || !uses_history || change->mutex != NULL ||
+    change->current = nullptr;
+    if (rc != 0 || !uses_history || change->mutex != nullptr ||
         key_is_folder(change->key)) {
         return rc;
     }
@@ -201,7 +201,7 @@ enum s3_error change_run(struct s3_request *request,
     rc = make_attempts(change, attempt, context);
     is_unreachable = rc == -ETIMEDOUT || rc == -EHOSTUNREACH;
     fs_whole_unlock(change->mutex);
-    change->mutex = NULL;
+    change->mutex = nullptr;
     if ((rc != 0 || (change->is_deletion && !change->has_siblings)) &&
         !is_unreachable) {
         tree_prune(change_tree(change), change->key);

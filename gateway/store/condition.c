@@ -8,9 +8,9 @@
 
 bool condition_is_set(const struct condition *condition)
 {
-    return condition->if_match != NULL || condition->if_none_match != NULL ||
-           condition->has_size || condition->has_mtime ||
-           condition->unchanged != NULL;
+    return condition->if_match != nullptr ||
+           condition->if_none_match != nullptr || condition->has_size ||
+           condition->has_mtime || condition->unchanged != nullptr;
 }
 
 struct span {
@@ -68,15 +68,15 @@ static bool is_same(const struct object *a, const struct object *b)
 static bool holds(const struct condition *condition,
                   const struct object *object)
 {
-    if (condition->if_match != NULL &&
+    if (condition->if_match != nullptr &&
         !condition_lists_etag(condition->if_match, object->etag, false)) {
         return false;
     }
-    if (condition->if_none_match != NULL &&
+    if (condition->if_none_match != nullptr &&
         condition_lists_etag(condition->if_none_match, object->etag, true)) {
         return false;
     }
-    if (condition->unchanged != NULL &&
+    if (condition->unchanged != nullptr &&
         !is_same(condition->unchanged, object)) {
         return false;
     }
@@ -90,8 +90,8 @@ static bool holds(const struct condition *condition,
 enum s3_error condition_check(const struct condition *condition,
                               const struct object *object)
 {
-    if (object == NULL) {
-        return condition->if_match != NULL ? S3_NO_SUCH_KEY : S3_OK;
+    if (object == nullptr) {
+        return condition->if_match != nullptr ? S3_NO_SUCH_KEY : S3_OK;
     }
     return holds(condition, object) ? S3_OK : S3_PRECONDITION_FAILED;
 }

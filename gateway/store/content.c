@@ -81,13 +81,13 @@ void content_set_parts(struct arena *arena,
                        const struct content_part *parts,
                        uint32_t n_parts)
 {
-    Gabion__S3__PartRun *run = NULL;
+    Gabion__S3__PartRun *run = nullptr;
 
     content->n_parts = n_parts;
     content->runs = ARENA_NEW(arena, Gabion__S3__PartRun *, n_parts);
     content->n_runs = 0;
     for (uint32_t i = 0; i < n_parts; i++) {
-        if (run == NULL || run->size != parts[i].size) {
+        if (run == nullptr || run->size != parts[i].size) {
             run = ARENA_NEW(arena, Gabion__S3__PartRun, 1);
             gabion__s3__part_run__init(run);
             run->size = parts[i].size;

@@ -31,14 +31,14 @@ static int remove_only_version(struct change *change, uint64_t version)
 {
     int rc;
 
-    if (change->current == NULL || version != 0) {
+    if (change->current == nullptr || version != 0) {
         return 0;
     }
     rc = change_check(change, change->current);
     if (rc != 0) {
         return rc;
     }
-    return key_is_folder(change->key) ? change_set_folder(change, NULL)
+    return key_is_folder(change->key) ? change_set_folder(change, nullptr)
                                       : change_remove_current(change);
 }
 
@@ -46,7 +46,7 @@ static int attempt(struct change *change, void *context)
 {
     const struct removal *removal = context;
     struct deletion *deletion = removal->deletion;
-    bool has_history = change->mutex != NULL;
+    bool has_history = change->mutex != nullptr;
     int rc;
 
     deletion->result = (struct deletion_result){ 0 };
@@ -61,7 +61,7 @@ static int attempt(struct change *change, void *context)
     if (!has_history) {
         return remove_only_version(change, removal->version);
     }
-    if (deletion->name.version_id != NULL) {
+    if (deletion->name.version_id != nullptr) {
         return versioning_remove(change, removal->version, &deletion->result);
     }
     return versioning_add_marker(change, deletion->owner, &deletion->result);
@@ -104,7 +104,7 @@ static size_t name_offset(const char *key)
 {
     const char *slash = strrchr(key, '/');
 
-    return slash != NULL ? (size_t)(slash - key) + 1 : 0;
+    return slash != nullptr ? (size_t)(slash - key) + 1 : 0;
 }
 
 /* Count the plain deletions at the start that are in one directory. */

@@ -19,7 +19,7 @@
 static bool is_for(const Gabion__S3__FileMd5 *stored,
                    const struct fs_info *info)
 {
-    return stored != NULL && stored->ino == info->ino &&
+    return stored != nullptr && stored->ino == info->ino &&
            stored->content_version == info->content_version &&
            stored->md5.len == DIGEST_MD5_SIZE;
 }
@@ -97,17 +97,17 @@ static int compute(const struct s3_request *request,
         progress.offset == 0 ? digest_new(DIGEST_MD5, &progress.digest) : 0;
 
     assert(progress.offset <= object->size);
-    if (rc == 0 && progress.digest != NULL) {
+    if (rc == 0 && progress.digest != nullptr) {
         rc = advance(request->arena, object, deadline_ms, &progress);
     }
-    if (rc == 0 && progress.digest != NULL) {
+    if (rc == 0 && progress.digest != nullptr) {
         rc = digest_finish(progress.digest, progress.md5);
         digest_free(progress.digest);
-        progress.digest = NULL;
+        progress.digest = nullptr;
     }
     memcpy(ret_md5, progress.md5, DIGEST_MD5_SIZE);
     if (object->size > FILE_MD5_SMALL_SIZE &&
-        (rc == 0 || (progress.digest != NULL && progress.offset > 0))) {
+        (rc == 0 || (progress.digest != nullptr && progress.offset > 0))) {
         md5_cache_put(cache, progress);
     } else {
         digest_free(progress.digest);
@@ -124,7 +124,7 @@ int file_md5_get(const struct s3_request *request,
     Gabion__S3__Annotation *annotation;
     int rc = annotation_decode(request->arena, info->annotation, &annotation);
 
-    assert(object->reader != NULL);
+    assert(object->reader != nullptr);
     if (rc != 0) {
         return rc;
     }

@@ -144,7 +144,7 @@ static bool is_outside_common_prefix(void *context,
            name);
     return !S_ISDIR(type) && history_name_parse(code, key, &position) &&
            strstr(key + strnlen(key, cursor->prefix_size), cursor->delimiter) ==
-               NULL;
+               nullptr;
 }
 
 /* Read the next page of the current directory. A directory that does not exist
@@ -157,7 +157,7 @@ static int read_page(struct history_cursor *cursor)
         .prefix = prefix,
         .limit = cursor->page_limit,
         .needs_info =
-            cursor->delimiter != NULL ? is_outside_common_prefix : NULL,
+            cursor->delimiter != nullptr ? is_outside_common_prefix : nullptr,
         .context = cursor,
     };
     int rc = 0;
@@ -272,7 +272,7 @@ int history_next(struct history_cursor *cursor,
     struct history_entry *entry = &cursor->entry;
     int rc = read_ahead(cursor);
 
-    *ret_entry = NULL;
+    *ret_entry = nullptr;
     if (rc != 0 || !cursor->has_ahead) {
         return rc;
     }
@@ -290,7 +290,7 @@ int history_next(struct history_cursor *cursor,
     if (entry->object.version == 0) {
         note_null(cursor, entry);
     }
-    *ret_entry = rc == 0 ? entry : NULL;
+    *ret_entry = rc == 0 ? entry : nullptr;
     return rc;
 }
 
@@ -319,7 +319,7 @@ static int find_below(struct history_cursor *cursor,
         if (rc != 0) {
             return rc;
         }
-        if (entry == NULL || strcmp(entry->key, key) != 0 ||
+        if (entry == nullptr || strcmp(entry->key, key) != 0 ||
             entry->position < version_id_lowest_position(version)) {
             return -ENOENT;
         }
@@ -365,12 +365,12 @@ static int seek_after_deleted(struct history_cursor *cursor,
         /* Its place is unknown. Repeating entries does less harm than omitting
          * some. */
         history_seek(cursor, key);
-        *ret_is_current_after = current != NULL;
+        *ret_is_current_after = current != nullptr;
         return 0;
     }
     /* An older version that has become current still has its entry. */
-    rc = current != NULL
-             ? history_find(cursor, key, current->version, NULL, &entry)
+    rc = current != nullptr
+             ? history_find(cursor, key, current->version, nullptr, &entry)
              : -ENOENT;
     *ret_is_current_after = rc == 0 && entry->position < position;
     seek_position(cursor, key, position - 1);
@@ -391,7 +391,7 @@ int history_seek_after(struct history_cursor *cursor,
     if (!object_parse_version(version_id, &version)) {
         return -EINVAL;
     }
-    if (current != NULL && current->version == version) {
+    if (current != nullptr && current->version == version) {
         history_seek(cursor, key);
         return 0;
     }
@@ -404,7 +404,7 @@ int history_seek_after(struct history_cursor *cursor,
 bool history_is_hidden(const struct history_entry *entry,
                        const struct object *current)
 {
-    if (current == NULL) {
+    if (current == nullptr) {
         return entry->is_second_null;
     }
     if (entry->object.version == current->version ||

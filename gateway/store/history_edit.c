@@ -41,7 +41,7 @@ int history_edit_make_place(const struct change *change,
     history_name_path(change->key, position, ret_place->path);
     return rc != 0 ? rc
                    : tree_make_parent(ret_place->index, ret_place->path,
-                                      bucket->uid, bucket->gid, NULL,
+                                      bucket->uid, bucket->gid, nullptr,
                                       &ret_place->name);
 }
 
@@ -62,7 +62,8 @@ int history_edit_remove(const struct change *change, uint64_t position)
 
     if (rc == 0) {
         rc = fs_whole_remove(change->store->client, place.name,
-                             (struct fs_condition){ .kind = FS_IF_ANY }, NULL);
+                             (struct fs_condition){ .kind = FS_IF_ANY },
+                             nullptr);
     }
     if (rc == 0) {
         tree_prune(place.index, place.path);
@@ -76,20 +77,20 @@ int history_edit_publish(struct client *client,
                          struct fs_condition condition,
                          const struct fs_properties *properties)
 {
-    struct fs_draft *draft = NULL;
+    struct fs_draft *draft = nullptr;
     int rc = fs_draft_new(client, name.parent, &draft);
 
-    if (rc == 0 && source != NULL && source->policy != 0) {
+    if (rc == 0 && source != nullptr && source->policy != 0) {
         rc = fs_draft_set_policy(draft, source->policy);
     }
-    if (rc == 0 && source != NULL) {
+    if (rc == 0 && source != nullptr) {
         const struct fs_range all = { source->ino, source->content_version, 0,
                                       source->size };
 
         rc = fs_draft_append(draft, &all, 1);
     }
     if (rc == 0) {
-        rc = fs_draft_publish(draft, name, condition, properties, NULL);
+        rc = fs_draft_publish(draft, name, condition, properties, nullptr);
     }
     fs_draft_free(draft);
     return rc;
@@ -117,7 +118,7 @@ static int renew_annotation(struct change *change,
     if (rc != 0) {
         return rc;
     }
-    if ((*ret_annotation)->object == NULL) {
+    if ((*ret_annotation)->object == nullptr) {
         (*ret_annotation)->object = annotation_new_object(&change->arena);
     }
     record = (*ret_annotation)->object;
@@ -154,7 +155,7 @@ static int get_gate(const struct change *change, struct version_gate *ret_gate)
     int rc = 0;
 
     *ret_gate = (struct version_gate){ 0 };
-    while (rc == 0 && strchr(name, '/') != NULL) {
+    while (rc == 0 && strchr(name, '/') != nullptr) {
         size_t length = strcspn(name, "/");
         struct fs_info info = { 0 };
 
@@ -248,7 +249,7 @@ static int get_arrival(const struct change *change, int64_t *ret_ns)
     const char *slash = strchr(change->key, '/');
     int rc;
 
-    if (slash == NULL) {
+    if (slash == nullptr) {
         return 0;
     }
     rc = fs_whole_walk(tree.client, tree.root, change->key,
@@ -317,7 +318,7 @@ int history_edit_update_copy(struct change *change, uint64_t ino)
         /* A copy that has passed a gate names its readers in an ACL. */
         mode &= S_IRWXU | (copy.has_xattrs ? copy.mode & S_IRGRP : 0);
     }
-    if (annotation->object->admission != NULL) {
+    if (annotation->object->admission != nullptr) {
         annotation->object->admission->mode &= ~file.mode | mode;
     }
     return rc != 0 ? rc : annotation_replace(client, &copy, annotation, mode);

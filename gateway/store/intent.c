@@ -43,15 +43,16 @@ Gabion__S3__Cause *intent_cause(const struct s3_request *request)
     struct arena *arena = request->arena;
     Gabion__S3__Cause *cause;
 
-    if (request->bucket->settings->notification == NULL) {
-        return NULL;
+    if (request->bucket->settings->notification == nullptr) {
+        return nullptr;
     }
     cause = ARENA_NEW(arena, Gabion__S3__Cause, 1);
     gabion__s3__cause__init(cause);
     cause->type = type_of(request->operation);
-    if (request->http != NULL) { /* not for a lifecycle rule */
-        cause->user = arena_strdup(
-            arena, request->user != NULL ? request->user->name : "Anonymous");
+    if (request->http != nullptr) { /* not for a lifecycle rule */
+        cause->user =
+            arena_strdup(arena, request->user != nullptr ? request->user->name
+                                                         : "Anonymous");
         cause->address = arena_strdup(request->arena, request->client_address);
         cause->request_id = arena_strdup(arena, request->id);
     }
@@ -74,7 +75,7 @@ static uint64_t parse_number(const char *digits)
     char text[NUMBER_DIGITS + 1] = "";
 
     memcpy(text, digits, NUMBER_DIGITS);
-    return strtoull(text, NULL, 16);
+    return strtoull(text, nullptr, 16);
 }
 
 bool intent_parse(const char *path,
@@ -108,7 +109,7 @@ int intent_begin(struct change *change, struct intent intent)
     int rc;
 
     assert(change->intent.ino == 0);
-    if (change->bucket->settings->notification == NULL) {
+    if (change->bucket->settings->notification == nullptr) {
         return 0;
     }
     change->intent.path = intent_format(&change->arena, change->key, intent);
@@ -116,7 +117,7 @@ int intent_begin(struct change *change, struct intent intent)
                               &tree.root);
     if (rc == 0) {
         rc = tree_make_parent(tree, change->intent.path, bucket->uid,
-                              bucket->gid, NULL, &name);
+                              bucket->gid, nullptr, &name);
     }
     if (rc == 0) {
         const struct fs_placement beside = { ino_slot(name.parent),
@@ -145,7 +146,7 @@ void intent_end(struct change *change, int result)
         return; /* its removal would report a success */
     }
     if (tree_find_parent(tree, change->intent.path, &name) == 0 &&
-        fs_whole_rmdir(tree.client, name, NULL) == 0) {
+        fs_whole_rmdir(tree.client, name, nullptr) == 0) {
         tree_prune(tree, change->intent.path);
     }
 }

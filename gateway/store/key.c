@@ -23,7 +23,7 @@ static const char *name_defect(const char *name, size_t length)
     if (name_is(name, length, ".") || name_is(name, length, "..")) {
         return "it has \".\" or \"..\" as a component";
     }
-    return NULL;
+    return nullptr;
 }
 
 const char *key_defect(const char *key)
@@ -41,12 +41,12 @@ const char *key_defect(const char *key)
         size_t length = strcspn(key, "/");
         const char *defect = name_defect(key, length);
 
-        if (defect != NULL) {
+        if (defect != nullptr) {
             return defect;
         }
         key += key[length] == '/' ? length + 1 : length;
     }
-    return NULL;
+    return nullptr;
 }
 
 enum s3_error key_check(struct s3_request *request, const char *key)
@@ -57,7 +57,7 @@ enum s3_error key_check(struct s3_request *request, const char *key)
         return S3_KEY_TOO_LONG;
     }
     defect = key_defect(key);
-    if (defect != NULL) {
+    if (defect != nullptr) {
         return s3_fail(request, S3_INVALID_OBJECT_NAME,
                        "The key cannot be stored as a path: %s.", defect);
     }

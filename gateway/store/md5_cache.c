@@ -17,15 +17,15 @@ struct md5_cache *md5_cache_new(void)
 {
     struct md5_cache *cache = calloc(1, sizeof *cache);
 
-    if (cache != NULL) {
-        (void)pthread_mutex_init(&cache->lock, NULL);
+    if (cache != nullptr) {
+        (void)pthread_mutex_init(&cache->lock, nullptr);
     }
     return cache;
 }
 
 void md5_cache_free(struct md5_cache *cache)
 {
-    if (cache == NULL) {
+    if (cache == nullptr) {
         return;
     }
     for (size_t i = 0; i < N_ENTRIES; i++) {
@@ -56,7 +56,7 @@ struct md5_progress md5_cache_take(struct md5_cache *cache,
     if (is_of(entry, file)) {
         found = *entry;
     }
-    if (found.digest != NULL) {
+    if (found.digest != nullptr) {
         *entry = (struct md5_progress){ 0 };
     }
     return found;

@@ -68,7 +68,7 @@ bool object_parse_version(const char *version_id, uint64_t *ret_version)
 {
     char canonical[OBJECT_VERSION_ID_SIZE];
 
-    *ret_version = strtoull(version_id, NULL, 16);
+    *ret_version = strtoull(version_id, nullptr, 16);
     object_format_version(*ret_version, canonical);
     return strcmp(version_id, canonical) == 0;
 }
@@ -87,9 +87,9 @@ static struct object_admission admission_of(const struct fs_info *info,
 {
     const Gabion__S3__Admission *stored = record->admission;
     struct object_admission admission = {
-        .is_of_s3 = stored != NULL || record->n_headers > 0 ||
+        .is_of_s3 = stored != nullptr || record->n_headers > 0 ||
                     record->acl->explicit_grants || S_ISDIR(info->mode),
-        .is_recorded = stored != NULL,
+        .is_recorded = stored != nullptr,
         .mode = S_IRUSR,
         .uid = info->uid,
     };
@@ -102,7 +102,7 @@ static struct object_admission admission_of(const struct fs_info *info,
                 annotation_public_mode(record->acl->grant[i]) & S_IROTH;
         }
     }
-    if (stored != NULL) {
+    if (stored != nullptr) {
         admission.bucket_created_ns = stored->bucket_created_ns;
         admission.bucket_ino = stored->bucket_ino;
         admission.mode = stored->mode;
@@ -194,7 +194,7 @@ static enum object_kind classify(struct arena *arena,
                                  Gabion__S3__Annotation *annotation)
 {
     if (S_ISREG(info->mode)) {
-        if (annotation->object == NULL) {
+        if (annotation->object == nullptr) {
             annotation->object = annotation_new_object(arena);
         }
         return OBJECT_FILE;
@@ -202,7 +202,7 @@ static enum object_kind classify(struct arena *arena,
     if (!S_ISDIR(info->mode)) {
         return OBJECT_NONE;
     }
-    if (annotation->object != NULL) {
+    if (annotation->object != nullptr) {
         return OBJECT_FOLDER;
     }
     return annotation->is_implicit ? OBJECT_IMPLICIT_DIRECTORY
@@ -255,7 +255,7 @@ enum s3_error object_check_name(struct s3_request *request,
                                 uint64_t *ret_version)
 {
     *ret_version = 0;
-    if (name.version_id != NULL &&
+    if (name.version_id != nullptr &&
         !object_parse_version(name.version_id, ret_version)) {
         return s3_fail(request, S3_INVALID_ARGUMENT,
                        "Invalid version id specified");
@@ -300,7 +300,7 @@ static int load(struct lookup *lookup, uint64_t root, const char *path)
     struct tree tree = { lookup->request->store->client, root };
     enum object_kind kind = key_is_folder(path) ? OBJECT_FOLDER : OBJECT_FILE;
     struct object *object = lookup->object;
-    struct fs_reader *reader = NULL;
+    struct fs_reader *reader = nullptr;
     struct fs_info info = { 0 };
     struct fs_name name;
     int rc = tree_find_parent(tree, path, &name);
@@ -370,7 +370,7 @@ static int load_latest(struct lookup *lookup)
     if (rc != 0) {
         return rc;
     }
-    return newest != NULL && newest->object.is_delete_marker
+    return newest != nullptr && newest->object.is_delete_marker
                ? load_entry(lookup, newest)
                : -ENOENT;
 }
@@ -384,7 +384,7 @@ static int load_version(struct lookup *lookup, uint64_t version)
         return rc;
     }
     rc = history_find(open_history(lookup), lookup->name.key, version,
-                      rc == 0 ? lookup->object : NULL, &entry);
+                      rc == 0 ? lookup->object : nullptr, &entry);
     if (rc == 0) {
         rc = load_entry(lookup, entry);
     }
@@ -404,12 +404,12 @@ static int load_version_or_locked(struct lookup *lookup, uint64_t version)
     int found_rc = load_version(lookup, version);
     int rc;
 
-    if (lookup->name.bucket->settings->object_lock == NULL ||
+    if (lookup->name.bucket->settings->object_lock == nullptr ||
         (found_rc == 0 && lookup->object->info.is_retained)) {
         return found_rc;
     }
     history = open_history(lookup);
-    while ((rc = history_next(history, &entry)) == 0 && entry != NULL &&
+    while ((rc = history_next(history, &entry)) == 0 && entry != nullptr &&
            entry->position >= version_id_lowest_position(version)) {
         if (entry->object.version == version &&
             entry->object.info.is_retained) {
@@ -421,7 +421,7 @@ static int load_version_or_locked(struct lookup *lookup, uint64_t version)
 
 static enum s3_error look_up(struct lookup *lookup)
 {
-    bool is_latest = lookup->name.version_id == NULL;
+    bool is_latest = lookup->name.version_id == nullptr;
     uint64_t version;
     enum s3_error error =
         object_check_name(lookup->request, lookup->name, &version);
@@ -477,7 +477,7 @@ int object_read(const struct object *object,
     if (size == 0) {
         return 0;
     }
-    if (object->reader != NULL) {
+    if (object->reader != nullptr) {
         return fs_reader_read(object->reader, offset, data, size);
     }
     if (offset > object->record->folder_body.len ||
@@ -539,7 +539,7 @@ enum s3_error object_make_cold(struct s3_request *request,
         now.info.content_version != object->info.content_version) {
         return S3_PRECONDITION_FAILED;
     }
-    assert(now.record != NULL);
+    assert(now.record != nullptr);
     now.record->storage_class = storage_class;
     rc = fs_whole_make_cold(
         request->store->client, &now.info,

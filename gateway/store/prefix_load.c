@@ -34,15 +34,15 @@ struct prefix_load *prefix_load_new(void)
 {
     struct prefix_load *load = calloc(1, sizeof *load);
 
-    if (load != NULL) {
-        (void)pthread_mutex_init(&load->lock, NULL);
+    if (load != nullptr) {
+        (void)pthread_mutex_init(&load->lock, nullptr);
     }
     return load;
 }
 
 void prefix_load_free(struct prefix_load *load)
 {
-    if (load != NULL) {
+    if (load != nullptr) {
         (void)pthread_mutex_destroy(&load->lock);
         free(load);
     }

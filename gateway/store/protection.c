@@ -63,7 +63,7 @@ int protection_get_acl(struct arena *arena,
 {
     int rc = fs_whole_get_acl(client, info, kind, ret_acl);
 
-    if (ret_acl->data != NULL) {
+    if (ret_acl->data != nullptr) {
         arena_defer(arena, free, ret_acl->data);
     }
     return rc;
@@ -202,9 +202,9 @@ static bool has_own_owner(const struct fs_info *directory,
     if (!annotation->is_implicit) {
         return directory->uid != parent->uid || directory->gid != parent->gid;
     }
-    return creator != NULL ? directory->uid != creator->uid ||
-                                 directory->gid != creator->gid
-                           : directory->attr_version != 0;
+    return creator != nullptr ? directory->uid != creator->uid ||
+                                    directory->gid != creator->gid
+                              : directory->attr_version != 0;
 }
 
 /* Errors: -ENOTEMPTY the directory has its own owner, mode or xattrs */
@@ -258,10 +258,10 @@ static int check_property(struct client *client,
     case PROPERTY_LIFECYCLE:
     case PROPERTY_NOTIFICATIONS:
     case PROPERTY_OBJECT_LOCK:
-        has_own = annotation->bucket != NULL;
+        has_own = annotation->bucket != nullptr;
         break;
     case PROPERTY_OBJECT_ACL:
-        has_own = annotation->object != NULL;
+        has_own = annotation->object != nullptr;
         break;
     case PROPERTY_QUOTA: /* these three are left to protection_check_rules() */
     case PROPERTY_TRASH_RULE:

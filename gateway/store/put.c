@@ -94,7 +94,8 @@ int put_follow_class(const struct put *put)
 {
     uint32_t cold = policy_cold(fs_draft_policy(put->draft));
 
-    return put->record != NULL && put->record->storage_class != 0 && cold != 0
+    return put->record != nullptr && put->record->storage_class != 0 &&
+                   cold != 0
                ? fs_draft_set_policy(put->draft, cold)
                : 0;
 }
@@ -137,11 +138,11 @@ enum s3_error put_charge(struct s3_request *request,
     struct fs_name name = { .parent = tree.root };
     int rc = 0;
 
-    *ret_charge = NULL;
+    *ret_charge = nullptr;
     if (!fs_whole_has_quotas(tree.client)) {
         return S3_OK;
     }
-    if (put->key != NULL) {
+    if (put->key != nullptr) {
         rc = tree_find_parent(tree, put->key, &name);
         growth.directory = name.parent;
         growth.from = put->upload;
@@ -182,7 +183,7 @@ static enum s3_error write_folder(struct s3_request *request,
                        "have more than %u bytes.",
                        PUT_FOLDER_SIZE_MAX);
     }
-    if (body->data == NULL) {
+    if (body->data == nullptr) {
         body->data = arena_alloc(request->arena, PUT_FOLDER_SIZE_MAX);
     }
     memcpy(body->data + body->len, data, size);
@@ -195,7 +196,7 @@ enum s3_error put_write(struct s3_request *request,
                         const void *data,
                         size_t size)
 {
-    if (put->draft == NULL) {
+    if (put->draft == nullptr) {
         enum s3_error error =
             size > 0 ? check_folder_is_plain(request, put) : S3_OK;
 
@@ -291,7 +292,7 @@ static int attempt_file(struct change *change, void *context)
     const struct commit *commit = context;
     const struct put *put = commit->put;
     struct fs_condition condition = { .kind = FS_IF_ANY };
-    bool has_history = change->mutex != NULL;
+    bool has_history = change->mutex != nullptr;
     struct fs_name name;
     int rc = 0;
 
@@ -328,7 +329,7 @@ enum s3_error put_commit(struct s3_request *request,
     struct commit commit = { put, ret_object,
                              request->is_kept_alive ? put->announced_version
                                                     : 0 };
-    struct quota_charge *charge = NULL;
+    struct quota_charge *charge = nullptr;
     enum s3_error error = key_check(request, put->key);
 
     object_admit(request->arena, request->bucket, put->record, put->mode,
@@ -337,9 +338,9 @@ enum s3_error put_commit(struct s3_request *request,
         error = retention_complete_put(request, put);
     }
     if (error == S3_OK) {
-        error = put_charge(request, put,
-                           put->draft != NULL ? fs_draft_size(put->draft) : 0,
-                           &charge);
+        error = put_charge(
+            request, put, put->draft != nullptr ? fs_draft_size(put->draft) : 0,
+            &charge);
     }
     if (error == S3_OK) {
         error = change_run(

@@ -73,7 +73,7 @@ static int64_t end_of_default_ms(const Gabion__S3__ObjectLock *lock,
 
 bool retention_has_default(const Gabion__S3__Bucket *settings)
 {
-    return settings->object_lock != NULL &&
+    return settings->object_lock != nullptr &&
            settings->object_lock->mode != FS_RETENTION_NONE;
 }
 
@@ -147,7 +147,7 @@ static int pin_path(struct change *change,
     uint64_t ino = fs_root(client);
     int rc = 0;
 
-    for (const char *name = strsep(&rest, "/"); rc == 0 && rest != NULL;
+    for (const char *name = strsep(&rest, "/"); rc == 0 && rest != nullptr;
          name = strsep(&rest, "/")) {
         rc = name[0] != '\0' ? pin_child(client, &ino, name, has_pinned) : 0;
     }

@@ -16,7 +16,7 @@ static const char *const hold_names[N_NAMES] = {
 
 static unsigned find_name(const char *const names[N_NAMES], const char *name)
 {
-    for (unsigned i = 1; name != NULL && i < N_NAMES; i++) {
+    for (unsigned i = 1; name != nullptr && i < N_NAMES; i++) {
         if (strcmp(name, names[i]) == 0) {
             return i;
         }
@@ -36,10 +36,10 @@ enum fs_legal_hold retention_parse_hold(const char *name)
 
 const char *retention_mode_name(enum fs_retention_mode mode)
 {
-    return mode < N_NAMES ? mode_names[mode] : NULL;
+    return mode < N_NAMES ? mode_names[mode] : nullptr;
 }
 
 const char *retention_hold_name(enum fs_legal_hold hold)
 {
-    return hold < N_NAMES ? hold_names[hold] : NULL;
+    return hold < N_NAMES ? hold_names[hold] : nullptr;
 }

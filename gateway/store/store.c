@@ -20,7 +20,8 @@ int store_new(struct client *client,
     struct store *store;
     size_t length;
 
-    if (path[0] != '/' || (path[1] != '\0' && key_defect(path + 1) != NULL)) {
+    if (path[0] != '/' ||
+        (path[1] != '\0' && key_defect(path + 1) != nullptr)) {
         errmsg_set(msg,
                    "the directory of the buckets must be an absolute path "
                    "without \".\", \"..\" or repeated slashes, not \"%s\"",
@@ -32,14 +33,14 @@ int store_new(struct client *client,
         length--;
     }
     store = calloc(1, sizeof(*store));
-    if (store != NULL) {
+    if (store != nullptr) {
         store->client = client;
         store->path = strndup(path + 1, length);
         store->prefixes = prefix_load_new();
         store->md5s = md5_cache_new();
     }
-    if (store == NULL || store->path == NULL || store->prefixes == NULL ||
-        store->md5s == NULL) {
+    if (store == nullptr || store->path == nullptr ||
+        store->prefixes == nullptr || store->md5s == nullptr) {
         store_free(store);
         errmsg_set(msg, "%s", err_text(-ENOMEM));
         return -ENOMEM;
@@ -50,7 +51,7 @@ int store_new(struct client *client,
 
 void store_free(struct store *store)
 {
-    if (store != NULL) {
+    if (store != nullptr) {
         md5_cache_free(store->md5s);
         prefix_load_free(store->prefixes);
         free(store->path);

@@ -19,7 +19,7 @@ static size_t before_last_slash(const char *path, size_t length)
 {
     const char *slash = memrchr(path, '/', length);
 
-    return slash != NULL ? (size_t)(slash - path) : 0;
+    return slash != nullptr ? (size_t)(slash - path) : 0;
 }
 
 static size_t length_of_parent(const char *path)
@@ -173,12 +173,12 @@ static int make_directory(struct client *client,
         properties.annotation = encode_implicit(&arena, &properties);
     }
     if (rc == 0) {
-        struct fs_placement placement = { recipe->slot != NULL
+        struct fs_placement placement = { recipe->slot != nullptr
                                               ? *recipe->slot
                                               : ino_slot(name.parent),
                                           parent.policy };
 
-        rc = fs_whole_mkdir(client, name, &properties, &placement, NULL);
+        rc = fs_whole_mkdir(client, name, &properties, &placement, nullptr);
     }
     arena_close(&arena);
     fs_info_clear(&parent);
@@ -270,7 +270,7 @@ static int remove_children(struct client *client,
                            unsigned depth,
                            enum removal removal)
 {
-    char *from = NULL; /* on the heap, because the recursion may be deep */
+    char *from = nullptr; /* on the heap, because the recursion may be deep */
     bool is_end = false;
     int rc = 0;
 
@@ -312,7 +312,7 @@ static int check_dispensable(struct client *client,
     if (S_ISDIR(info->mode) &&
         annotation_decode(&arena, info->annotation, &annotation) == 0 &&
         (annotation->is_implicit || removal != REMOVE_IMPLICIT) &&
-        annotation->object == NULL) {
+        annotation->object == nullptr) {
         rc = protection_check_ordinary(client, parent, info, annotation);
     }
     arena_close(&arena);

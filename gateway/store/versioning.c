@@ -38,7 +38,7 @@ static int assign_version(struct change *change,
 static bool is_current(const struct change *change,
                        const struct history_entry *entry)
 {
-    return change->current != NULL &&
+    return change->current != nullptr &&
            entry->object.version == change->current->version &&
            entry->object.file_id == change->current->file_id;
 }
@@ -49,12 +49,12 @@ static bool replaces_null(struct change *change)
 {
     Gabion__S3__Annotation *annotation;
 
-    if (change->current == NULL) {
+    if (change->current == nullptr) {
         return true; /* a delete marker */
     }
     return annotation_decode(&change->arena, change->current->info.annotation,
                              &annotation) == 0 &&
-           annotation->object != NULL && annotation->object->replaces_null;
+           annotation->object != nullptr && annotation->object->replaces_null;
 }
 
 /* Dispose of the null versions below the latest one. A write on a mount must
@@ -65,7 +65,7 @@ static int drop_old_nulls(struct change *change)
     const struct history_entry *entry;
     int rc = history_next(history, &entry);
 
-    while (rc == 0 && entry != NULL) {
+    while (rc == 0 && entry != nullptr) {
         if (entry->object.version == 0 && !is_current(change, entry) &&
             history_is_hidden(entry, change->current)) {
             rc = entry->object.is_delete_marker || replaces_null(change)
@@ -88,14 +88,14 @@ static int clean_up(struct change *change,
     const struct history_entry *newest;
     int rc = history_next(open_history(change), &newest);
 
-    if (rc == 0 && newest != NULL && latest != NULL &&
+    if (rc == 0 && newest != nullptr && latest != nullptr &&
         newest->covered_id == latest->file_id) {
         rc = history_edit_remove(change, newest->position);
         if (rc == 0) {
             rc = history_next(open_history(change), &newest);
         }
     }
-    if (rc == 0 && newest != NULL && latest != NULL &&
+    if (rc == 0 && newest != nullptr && latest != nullptr &&
         newest->object.info.ino == latest->info.ino &&
         newest->object.version != latest->version) {
         /* Release 0.2 has linked a mount's file without a record. */
@@ -103,8 +103,8 @@ static int clean_up(struct change *change,
         return rc != 0 ? rc : FS_CONDITION_FAILED;
     }
     *ret_newest = newest;
-    if (rc != 0 || newest == NULL ||
-        (latest != NULL ? latest : &newest->object)->version != 0) {
+    if (rc != 0 || newest == nullptr ||
+        (latest != nullptr ? latest : &newest->object)->version != 0) {
         return rc;
     }
     rc = drop_old_nulls(change);
@@ -123,10 +123,10 @@ void versioning_finish(struct change *change)
 static uint64_t position_of_current(const struct change *change,
                                     const struct history_entry *newest)
 {
-    if (newest != NULL && is_current(change, newest)) {
+    if (newest != nullptr && is_current(change, newest)) {
         return newest->position;
     }
-    return history_position_above(newest != NULL ? newest->position : 0,
+    return history_position_above(newest != nullptr ? newest->position : 0,
                                   change->current->version,
                                   change->current->file_id);
 }
@@ -137,7 +137,7 @@ static int remove_former_entry(struct change *change)
 {
     const struct history_entry *entry;
     int rc = history_find(open_history(change), change->key,
-                          change->current->version, NULL, &entry);
+                          change->current->version, nullptr, &entry);
 
     if (rc == 0 && is_current(change, entry)) {
         return history_edit_remove(change, entry->position);
@@ -170,22 +170,23 @@ static int archive(struct change *change,
                    uint64_t *ret_next)
 {
     const struct object *current = change->current;
-    uint64_t highest = newest != NULL ? newest->position : 0;
+    uint64_t highest = newest != nullptr ? newest->position : 0;
     uint64_t position =
-        current != NULL ? position_of_current(change, newest) : highest;
+        current != nullptr ? position_of_current(change, newest) : highest;
     struct history_place place;
     int rc;
 
     *ret_next = object_new_version(position);
-    if (current == NULL ||
-        (newest != NULL && newest->object.info.ino == current->info.ino)) {
+    if (current == nullptr ||
+        (newest != nullptr && newest->object.info.ino == current->info.ino)) {
         return 0;
     }
-    if (newest != NULL && is_current(change, newest) &&
+    if (newest != nullptr && is_current(change, newest) &&
         stays_a_copy(current, &newest->object.info)) {
         return history_edit_update_copy(change, newest->object.info.ino);
     }
-    if (newest != NULL && position > highest && position != current->version) {
+    if (newest != nullptr && position > highest &&
+        position != current->version) {
         rc = remove_former_entry(change);
         if (rc != 0) {
             return rc == -EPERM ? 0 : rc;
@@ -213,13 +214,13 @@ int versioning_begin_put(struct change *change,
     int rc = clean_up(change, &newest);
     bool has_id = is_enabled(change) || promised != 0;
     bool keeps_current =
-        has_id || (change->current != NULL && change->current->version != 0);
+        has_id || (change->current != nullptr && change->current->version != 0);
 
     if (rc == 0 && keeps_current) {
         rc = archive(change, newest, &next);
     }
     if (rc == 0 &&
-        newest == NULL) { /* an older release has enabled versioning */
+        newest == nullptr) { /* an older release has enabled versioning */
         rc = bucket_begin_history(change->store, change->bucket);
     }
     record->version = is_enabled(change) && promised == 0 ? next : promised;
@@ -249,13 +250,13 @@ static int create_marker(struct change *change,
     annotation->object->version = version;
     annotation->object->is_delete_marker = true;
     annotation->object->cause = change->cause;
-    if (change->cause != NULL) {
+    if (change->cause != nullptr) {
         change->cause->type = GABION__S3__EVENT_TYPE__DELETE_MARKER;
         change->cause->covered_ino =
-            change->current != NULL ? change->current->info.ino : 0;
+            change->current != nullptr ? change->current->info.ino : 0;
     }
     properties.annotation = annotation_encode(&change->arena, annotation);
-    return history_edit_publish(change->store->client, NULL, place.name,
+    return history_edit_publish(change->store->client, nullptr, place.name,
                                 (struct fs_condition){ .kind = FS_IF_ABSENT },
                                 &properties);
 }
@@ -273,7 +274,7 @@ static int cover(struct change *change,
     if (rc == 0) {
         rc = create_marker(change, position, *ret_version, owner);
     }
-    if (rc != 0 || change->current == NULL) {
+    if (rc != 0 || change->current == nullptr) {
         return rc;
     }
     rc = change_remove_current(change);
@@ -297,11 +298,12 @@ int versioning_add_marker(struct change *change,
     if (rc != 0) {
         return rc;
     }
-    if (latest == NULL && newest != NULL && newest->object.is_delete_marker) {
+    if (latest == nullptr && newest != nullptr &&
+        newest->object.is_delete_marker) {
         latest = &newest->object;
     }
     if (condition_is_set(change->condition)) {
-        if (latest == NULL) {
+        if (latest == nullptr) {
             return 0;
         }
         rc = change_check(change, latest);
@@ -335,7 +337,7 @@ static int begin_removal(struct change *change,
     const struct intent intent = {
         .version = removed->version,
         .ino = removed->info.ino,
-        .next_ino = next != NULL ? next->object.info.ino : 0,
+        .next_ino = next != nullptr ? next->object.info.ino : 0,
     };
 
     return intent_begin(change, intent);
@@ -348,7 +350,7 @@ static int remove_current(struct change *change,
     const struct history_entry *next;
     int rc = retention_release(change, &change->current->info);
 
-    if (rc == 0 && entry != NULL) {
+    if (rc == 0 && entry != nullptr) {
         rc = remove_version(change, entry);
     }
 
@@ -361,7 +363,7 @@ static int remove_current(struct change *change,
     if (rc != 0) {
         return rc;
     }
-    return next != NULL && !next->object.is_delete_marker
+    return next != nullptr && !next->object.is_delete_marker
                ? history_edit_restore(change, next)
                : change_remove_current(change);
 }
@@ -378,7 +380,7 @@ static int uncover(struct change *change,
     if (rc == 0) {
         rc = begin_removal(change, &marker->object, next);
     }
-    if (rc == 0 && next != NULL && !next->object.is_delete_marker) {
+    if (rc == 0 && next != nullptr && !next->object.is_delete_marker) {
         rc = history_edit_restore(change, next);
     }
     return rc != 0 ? rc : history_edit_remove(change, marker->position);
@@ -390,7 +392,7 @@ int versioning_remove(struct change *change,
 {
     struct history_cursor *history = open_history(change);
     const struct object *current = change->current;
-    const struct history_entry *entry = NULL;
+    const struct history_entry *entry = nullptr;
     const struct history_entry *newest;
     int rc = clean_up(change, &newest);
 
@@ -398,15 +400,15 @@ int versioning_remove(struct change *change,
         return rc;
     }
     object_format_version(version, ret_result->version_id);
-    rc = history_find(history, change->key, version, NULL, &entry);
+    rc = history_find(history, change->key, version, nullptr, &entry);
     if (rc != 0 && rc != -ENOENT) {
         return rc;
     }
-    if (current != NULL && current->version == version) {
+    if (current != nullptr && current->version == version) {
         rc = change_check(change, current);
         return rc != 0 ? rc : remove_current(change, entry);
     }
-    if (entry == NULL) {
+    if (entry == nullptr) {
         return 0;
     }
     rc = change_check(change, &entry->object);
@@ -414,11 +416,11 @@ int versioning_remove(struct change *change,
         return rc;
     }
     ret_result->is_delete_marker = entry->object.is_delete_marker;
-    if (current == NULL && entry->object.is_delete_marker && newest != NULL &&
-        newest->position == entry->position) {
+    if (current == nullptr && entry->object.is_delete_marker &&
+        newest != nullptr && newest->position == entry->position) {
         return uncover(change, history, newest);
     }
-    rc = begin_removal(change, &entry->object, NULL);
+    rc = begin_removal(change, &entry->object, nullptr);
     return rc != 0 ? rc : remove_version(change, entry);
 }
 
@@ -451,12 +453,12 @@ int versioning_pin(struct change *change,
 
 int versioning_archive(struct change *change)
 {
-    const struct history_entry *newest = NULL;
+    const struct history_entry *newest = nullptr;
     uint64_t next;
     int rc = change_look(change);
 
     /* If the mutex has expired, a sweep may have ended the pins meanwhile. */
-    if (rc == 0 && change->current != NULL &&
+    if (rc == 0 && change->current != nullptr &&
         change->current->info.is_retained) {
         struct fs_name name;
 
@@ -476,7 +478,7 @@ static int replace_unlocked_copy(struct change *change)
 {
     const struct history_entry *entry;
     int rc = history_find(open_history(change), change->key,
-                          change->current->version, NULL, &entry);
+                          change->current->version, nullptr, &entry);
 
     if (rc != 0 || !is_current(change, entry) ||
         !entry->object.info.is_retained ||
@@ -509,12 +511,12 @@ static int retain_copy(struct change *change, struct fs_retain *retain)
     int rc = versioning_archive(change);
 
     if (rc == 0 &&
-        (change->current == NULL || change->current->info.ino != ino ||
+        (change->current == nullptr || change->current->info.ino != ino ||
          change->current->version != version)) {
         return FS_CONDITION_FAILED;
     }
     if (rc == 0) {
-        rc = history_find(open_history(change), change->key, version, NULL,
+        rc = history_find(open_history(change), change->key, version, nullptr,
                           &entry);
     }
     if (rc != 0 || entry->object.info.ino == ino) {
@@ -554,19 +556,19 @@ int versioning_check_unshared(struct change *change, uint64_t version)
 {
     const struct object *current = change->current;
     const struct history_entry *entry;
-    int rc =
-        history_find(open_history(change), change->key, version, NULL, &entry);
-    const struct fs_info *listed = rc == 0 ? &entry->object.info : NULL;
-    const struct fs_info *file = current != NULL && current->version == version
-                                     ? &current->info
-                                     : listed;
+    int rc = history_find(open_history(change), change->key, version, nullptr,
+                          &entry);
+    const struct fs_info *listed = rc == 0 ? &entry->object.info : nullptr;
+    const struct fs_info *file =
+        current != nullptr && current->version == version ? &current->info
+                                                          : listed;
     bool is_listed, is_at_key;
 
-    if (file == NULL || (rc != 0 && rc != -ENOENT)) {
+    if (file == nullptr || (rc != 0 && rc != -ENOENT)) {
         return rc == -ENOENT ? 0 : rc;
     }
-    is_listed = listed != NULL && listed->ino == file->ino;
-    is_at_key = current != NULL && current->info.ino == file->ino;
+    is_listed = listed != nullptr && listed->ino == file->ino;
+    is_at_key = current != nullptr && current->info.ino == file->ino;
     if (is_listed && file->is_retained) {
         return 0; /* an existing lock can still be extended and lifted */
     }
@@ -581,14 +583,15 @@ int versioning_retain(struct change *change,
     uint64_t done = 0; /* the inode that has the new retention */
     int rc = 0;
 
-    if (change->current != NULL && change->current->version == version) {
+    if (change->current != nullptr && change->current->version == version) {
         done = change->current->info.ino;
         rc = retain_current(change, retain);
     }
     if (rc != 0) {
         return rc;
     }
-    rc = history_find(open_history(change), change->key, version, NULL, &entry);
+    rc = history_find(open_history(change), change->key, version, nullptr,
+                      &entry);
     if (rc == -ENOENT) {
         change->refusal = S3_NO_SUCH_VERSION;
         return CHANGE_REFUSED;

@@ -46,24 +46,25 @@ int issuers_new(struct issuers **ret_issuers)
 {
     struct issuers *issuers = calloc(1, sizeof *issuers);
 
-    if (issuers == NULL || curl_global_init(CURL_GLOBAL_DEFAULT) != CURLE_OK) {
+    if (issuers == nullptr ||
+        curl_global_init(CURL_GLOBAL_DEFAULT) != CURLE_OK) {
         free(issuers);
         return -ENOMEM;
     }
-    (void)pthread_mutex_init(&issuers->lock, NULL);
+    (void)pthread_mutex_init(&issuers->lock, nullptr);
     *ret_issuers = issuers;
     return 0;
 }
 
 void issuers_free(struct issuers *issuers)
 {
-    if (issuers == NULL) {
+    if (issuers == nullptr) {
         return;
     }
-    for (struct issuer *issuer = issuers->first; issuer != NULL;
+    for (struct issuer *issuer = issuers->first; issuer != nullptr;
          issuer = issuer->next) {
         if (issuer->has_thread) {
-            (void)pthread_join(issuer->thread, NULL);
+            (void)pthread_join(issuer->thread, nullptr);
         }
         (void)pthread_cond_destroy(&issuer->fetched);
         (void)pthread_mutex_destroy(&issuer->lock);
@@ -78,7 +79,7 @@ bool issuers_can_fetch(const char *issuer)
 {
     CURLU *parsed = curl_url();
     bool is_valid = text_starts_with(issuer, "https://") &&
-                    strpbrk(issuer, "?#") == NULL &&
+                    strpbrk(issuer, "?#") == nullptr &&
                     curl_url_set(parsed, CURLUPART_URL, issuer, 0) == CURLUE_OK;
 
     curl_url_cleanup(parsed);
@@ -108,15 +109,15 @@ static bool set_options(CURL *curl, const struct issuer *issuer)
     (void)curl_easy_setopt(curl, CURLOPT_TIMEOUT_MS, FETCH_TIMEOUT_MS);
     (void)curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, receive);
     if (ca.len > 0) {
-        bundle = NULL;
-        (void)curl_easy_setopt(curl, CURLOPT_CAPATH, NULL);
-        (void)curl_easy_setopt(curl, CURLOPT_CAINFO, NULL);
+        bundle = nullptr;
+        (void)curl_easy_setopt(curl, CURLOPT_CAPATH, (char *)nullptr);
+        (void)curl_easy_setopt(curl, CURLOPT_CAINFO, (char *)nullptr);
     }
     return curl_easy_setopt(curl, CURLOPT_PROXY, "") == CURLE_OK &&
            curl_easy_setopt(curl, CURLOPT_USERAGENT, "gabion") == CURLE_OK &&
            (ca.len == 0 ||
             curl_easy_setopt(curl, CURLOPT_CAINFO_BLOB, &ca) == CURLE_OK) &&
-           (bundle == NULL ||
+           (bundle == nullptr ||
             curl_easy_setopt(curl, CURLOPT_CAINFO, bundle) == CURLE_OK);
 }
 
@@ -131,7 +132,7 @@ static const char *download(struct arena *arena,
     CURL *curl = curl_easy_init();
     long status = 0;
 
-    if (curl != NULL && set_options(curl, issuer) &&
+    if (curl != nullptr && set_options(curl, issuer) &&
         curl_easy_setopt(curl, CURLOPT_URL, url) == CURLE_OK) {
         (void)curl_easy_setopt(curl, CURLOPT_WRITEDATA, &body);
         result = curl_easy_perform(curl);
@@ -142,11 +143,11 @@ static const char *download(struct arena *arena,
         errmsg_set(msg, "%s: %s", url,
                    result == CURLE_WRITE_ERROR ? "the document is too large"
                                                : curl_easy_strerror(result));
-        return NULL;
+        return nullptr;
     }
     if (status != 200) {
         errmsg_set(msg, "%s: status %ld", url, status);
-        return NULL;
+        return nullptr;
     }
     return text_get(&body);
 }
@@ -160,17 +161,17 @@ static const char *discover(struct arena *arena,
     const char *url = arena_printf(arena, "%s/.well-known/openid-configuration",
                                    text_trim(arena, issuer->url, "/"));
     const char *text = download(arena, issuer, url, msg);
-    json_t *json = text != NULL ? json_loads(text, 0, NULL) : NULL;
+    json_t *json = text != nullptr ? json_loads(text, 0, nullptr) : nullptr;
     const char *name = json_string_value(json_object_get(json, "issuer"));
     const char *keys = json_string_value(json_object_get(json, "jwks_uri"));
 
-    if (name != NULL && keys != NULL && strcmp(name, issuer->url) == 0 &&
+    if (name != nullptr && keys != nullptr && strcmp(name, issuer->url) == 0 &&
         text_starts_with(keys, "https://")) {
         keys = arena_strdup(arena, keys);
-    } else if (text != NULL) {
+    } else if (text != nullptr) {
         errmsg_set(
             msg, "%s: it names another issuer, or no jwks_uri with HTTPS", url);
-        keys = NULL;
+        keys = nullptr;
     }
     json_decref(json);
     return keys;
@@ -180,7 +181,7 @@ static const char *discover(struct arena *arena,
 static void end_fetch(struct issuer *issuer, const char *keys)
 {
     LOCK_GUARD(&issuer->lock);
-    if (keys != NULL) {
+    if (keys != nullptr) {
         memcpy(issuer->keys, keys, strlen(keys) + 1);
         issuer->fetched_ms = clock_mono_ms();
     }
@@ -196,15 +197,16 @@ static void *fetch(void *context)
     struct arena arena = { 0 };
     const char *text = discover(&arena, issuer, &msg);
 
-    text = text != NULL ? download(&arena, issuer, text, &msg) : NULL;
-    text = text != NULL ? web_token_compact_keys(&arena, text, &msg) : NULL;
-    if (text == NULL) {
+    text = text != nullptr ? download(&arena, issuer, text, &msg) : nullptr;
+    text =
+        text != nullptr ? web_token_compact_keys(&arena, text, &msg) : nullptr;
+    if (text == nullptr) {
         log_warn("cannot fetch the keys of an issuer issuer=%s error=\"%s\"",
                  issuer->url, msg.text);
     }
     end_fetch(issuer, text);
     arena_close(&arena);
-    return NULL;
+    return nullptr;
 }
 
 /* Does nothing while a fetch is in progress, or has just ended. */
@@ -216,9 +218,9 @@ static void start_fetch_locked(struct issuer *issuer)
         return;
     }
     if (issuer->has_thread) {
-        (void)pthread_join(issuer->thread, NULL);
+        (void)pthread_join(issuer->thread, nullptr);
     }
-    rc = pthread_create(&issuer->thread, NULL, fetch, issuer);
+    rc = pthread_create(&issuer->thread, nullptr, fetch, issuer);
     issuer->has_thread = issuer->is_fetching = rc == 0;
     issuer->began_ms = clock_mono_ms();
     if (rc != 0) {
@@ -234,7 +236,7 @@ static struct issuer *find_or_add(struct issuers *issuers,
     struct issuer *issuer;
 
     LOCK_GUARD(&issuers->lock);
-    for (issuer = issuers->first; issuer != NULL; issuer = issuer->next) {
+    for (issuer = issuers->first; issuer != nullptr; issuer = issuer->next) {
         if (strcmp(issuer->url, web->issuer) == 0 &&
             strcmp(issuer->ca, web->ca) == 0) {
             return issuer;
@@ -243,7 +245,7 @@ static struct issuer *find_or_add(struct issuers *issuers,
     issuer = ARENA_NEW(&issuers->arena, struct issuer, 1);
     issuer->url = arena_strdup(&issuers->arena, web->issuer);
     issuer->ca = arena_strdup(&issuers->arena, web->ca);
-    (void)pthread_mutex_init(&issuer->lock, NULL);
+    (void)pthread_mutex_init(&issuer->lock, nullptr);
     clock_cond_init(&issuer->fetched);
     issuer->next = issuers->first;
     issuers->first = issuer;

@@ -36,7 +36,7 @@ static const char *get_param(const struct params *params, const char *name)
             return params->items[i].value;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static enum s3_error add_param(struct s3_request *request,
@@ -47,7 +47,7 @@ static enum s3_error add_param(struct s3_request *request,
         return s3_fail(request, S3_VALIDATION,
                        "A request may have at most %u parameters.", PARAMS_MAX);
     }
-    if (get_param(params, param.name) != NULL) {
+    if (get_param(params, param.name) != nullptr) {
         return s3_fail(request, S3_VALIDATION,
                        "The parameter %.64s is repeated.", param.name);
     }
@@ -103,8 +103,8 @@ enum s3_error sts_parse(struct s3_request *request,
     const char *role = get_param(params, "RoleArn");
 
     *ret_call = (struct sts_call){
-        .role = role != NULL ? role : "",
-        .session_name = name != NULL && name[0] != '\0' ? name : "-",
+        .role = role != nullptr ? role : "",
+        .session_name = name != nullptr && name[0] != '\0' ? name : "-",
         .policy = get_param(params, "Policy"),
         .token = get_param(params, "WebIdentityToken"),
         .duration_s = DURATION_S_DEFAULT,
@@ -112,15 +112,15 @@ enum s3_error sts_parse(struct s3_request *request,
     if (error != S3_OK) {
         return error;
     }
-    if (action != NULL && strcmp(action, "AssumeRoleWithWebIdentity") == 0) {
+    if (action != nullptr && strcmp(action, "AssumeRoleWithWebIdentity") == 0) {
         request->operation = S3_OP_ASSUME_ROLE_WITH_WEB_IDENTITY;
-    } else if (action == NULL || strcmp(action, "AssumeRole") != 0) {
+    } else if (action == nullptr || strcmp(action, "AssumeRole") != 0) {
         return s3_fail(
             request, S3_INVALID_ACTION,
             "Action must be AssumeRole or AssumeRoleWithWebIdentity. "
             "To manage users, keys and policies, run gabion s3 user.");
     }
-    if (duration != NULL &&
+    if (duration != nullptr &&
         (!decimal_parse(duration, UINT32_MAX, &ret_call->duration_s) ||
          ret_call->duration_s < DURATION_S_MIN)) {
         return s3_fail(request, S3_VALIDATION,
@@ -186,9 +186,10 @@ static bool is_other_role(struct s3_request *request, const char *role)
 {
     const char *slash = strrchr(role, '/');
 
-    return strcmp(slash != NULL ? slash + 1 : role, request->user->name) != 0 &&
-           (slash != NULL || strstr(role, ":iam:") != NULL ||
-            users_find_name(request, role) != NULL);
+    return strcmp(slash != nullptr ? slash + 1 : role, request->user->name) !=
+               0 &&
+           (slash != nullptr || strstr(role, ":iam:") != nullptr ||
+            users_find_name(request, role) != nullptr);
 }
 
 /* A session names only a lasting parent, so a session of a session would lose
@@ -198,7 +199,7 @@ static enum s3_error check_caller(struct s3_request *request,
 {
     const char *name = request->user->name;
 
-    if (request->user->session_name != NULL) {
+    if (request->user->session_name != nullptr) {
         return s3_refuse(request, "temporary-key",
                          s3_fail(request, S3_ACCESS_DENIED,
                                  "A temporary key cannot get another one."));
@@ -237,13 +238,13 @@ static const char *role_name(const char *arn)
 {
     const char *rest = text_starts_with(arn, IAM_ARN)
                            ? strchr(arn + strlen(IAM_ARN), ':')
-                           : NULL;
+                           : nullptr;
 
-    if (rest == NULL || !text_starts_with(rest, ":role/")) {
-        return NULL;
+    if (rest == nullptr || !text_starts_with(rest, ":role/")) {
+        return nullptr;
     }
     rest += strlen(":role/");
-    return role_is_name(rest) ? rest : NULL;
+    return role_is_name(rest) ? rest : nullptr;
 }
 
 /* The checks of a token in their order. A caller learns about the claims that a
@@ -316,7 +317,7 @@ static enum s3_error admit_bearer(struct s3_request *request,
         users_find_with_webs(request, role_name(call->role), &identity);
     enum stage furthest = STAGE_ISSUER;
 
-    for (size_t i = 0; identity != NULL && i < identity->n_web; i++) {
+    for (size_t i = 0; identity != nullptr && i < identity->n_web; i++) {
         const Gabion__S3WebIdentity *web = identity->web[i];
         enum stage stage = check_token(request, web, token);
 
@@ -346,7 +347,7 @@ static enum s3_error check_bearer(struct s3_request *request,
     struct errmsg msg = { "" };
     struct web_token *token;
 
-    if (role_name(call->role) == NULL || call->token == NULL) {
+    if (role_name(call->role) == nullptr || call->token == nullptr) {
         return s3_fail(request, S3_VALIDATION,
                        "The request needs a WebIdentityToken, and a RoleArn "
                        "such as " IAM_ARN "000000000000:role/USER.");
@@ -354,7 +355,7 @@ static enum s3_error check_bearer(struct s3_request *request,
     /* A token that was read from a file may end with a line break. */
     token = web_token_parse(
         request->arena, text_trim(request->arena, call->token, " \r\n"), &msg);
-    if (token == NULL) {
+    if (token == nullptr) {
         return s3_refuse(
             request, "token/malformed",
             s3_fail(request, S3_INVALID_IDENTITY_TOKEN, "%s", msg.text));
@@ -373,7 +374,7 @@ static enum s3_error set_policy(struct s3_request *request,
 
     session->policy =
         bucket_policy_compact_identity(request->arena, text, &msg);
-    if (session->policy == NULL) {
+    if (session->policy == nullptr) {
         return s3_fail(request, S3_MALFORMED_POLICY_DOCUMENT, "%s", msg.text);
     }
     if (strlen(session->policy) > TEMPORARY_KEY_POLICY_SIZE_MAX) {
@@ -448,7 +449,7 @@ enum s3_error sts_handle(struct s3_request *request,
                          const struct sts_call *call)
 {
     Gabion__S3Session session;
-    const char *subject = NULL;
+    const char *subject = nullptr;
     enum s3_error error = request->operation == S3_OP_ASSUME_ROLE
                               ? check_caller(request, call)
                               : check_bearer(request, call, &subject);
@@ -460,7 +461,7 @@ enum s3_error sts_handle(struct s3_request *request,
     if (error == S3_OK) {
         error = users_admit(request);
     }
-    if (error == S3_OK && call->policy != NULL) {
+    if (error == S3_OK && call->policy != nullptr) {
         error = set_policy(request, call->policy, &session);
     }
     if (error != S3_OK) {

@@ -30,7 +30,7 @@ static const char *member(const json_t *object, const char *name)
 {
     const char *text = json_string_value(json_object_get(object, name));
 
-    return text != NULL ? text : "";
+    return text != nullptr ? text : "";
 }
 
 static void release(void *object)
@@ -63,7 +63,7 @@ static const char *decode(struct web_token *token, const char *text)
     static const char *const algorithms[] = { "RS256", "RS384", "RS512",
                                               "PS256", "PS384", "PS512",
                                               "ES256", "ES384", "ES512",
-                                              NULL };
+                                              nullptr };
     const json_t *start;
     uint8_t *payload;
     size_t size;
@@ -72,10 +72,10 @@ static const char *decode(struct web_token *token, const char *text)
         return "has more than 20000 bytes";
     }
     if (has_three_parts(text)) {
-        token->jws = cjose_jws_import(text, strlen(text), NULL);
+        token->jws = cjose_jws_import(text, strlen(text), nullptr);
     }
-    if (token->jws == NULL ||
-        !cjose_jws_get_plaintext(token->jws, &payload, &size, NULL)) {
+    if (token->jws == nullptr ||
+        !cjose_jws_get_plaintext(token->jws, &payload, &size, nullptr)) {
         return "is not a signed JSON Web Token";
     }
     token->header = cjose_jws_get_protected(token->jws);
@@ -83,18 +83,18 @@ static const char *decode(struct web_token *token, const char *text)
     if (!text_is_among(token->algorithm, algorithms)) {
         return "is not signed with RSA or ECDSA";
     }
-    if (json_object_get(token->header, "crit") != NULL) {
+    if (json_object_get(token->header, "crit") != nullptr) {
         return "has critical extensions";
     }
-    token->claims =
-        json_loadb((const char *)payload, size, JSON_REJECT_DUPLICATES, NULL);
+    token->claims = json_loadb((const char *)payload, size,
+                               JSON_REJECT_DUPLICATES, nullptr);
     start = json_object_get(token->claims, "nbf");
-    if (web_token_claim(token, "iss") == NULL ||
+    if (web_token_claim(token, "iss") == nullptr ||
         !json_is_number(json_object_get(token->claims, "exp")) ||
-        (start != NULL && !json_is_number(start))) {
+        (start != nullptr && !json_is_number(start))) {
         return "lacks a valid claim iss, exp or nbf";
     }
-    return NULL;
+    return nullptr;
 }
 
 struct web_token *web_token_parse(struct arena *arena,
@@ -106,9 +106,9 @@ struct web_token *web_token_parse(struct arena *arena,
 
     arena_defer(arena, release, token);
     defect = decode(token, text);
-    if (defect != NULL) {
+    if (defect != nullptr) {
         errmsg_set(msg, "The token %s.", defect);
-        return NULL;
+        return nullptr;
     }
     return token;
 }
@@ -130,15 +130,15 @@ static bool is_signed_by(struct web_token *token, json_t *key)
         !agree(member(key, "alg"), token->algorithm)) {
         return false;
     }
-    jwk = cjose_jwk_import_json(key, NULL);
-    is_signed = jwk != NULL && cjose_jws_verify(token->jws, jwk, NULL);
+    jwk = cjose_jwk_import_json(key, nullptr);
+    is_signed = jwk != nullptr && cjose_jws_verify(token->jws, jwk, nullptr);
     (void)cjose_jwk_release(jwk);
     return is_signed;
 }
 
 bool web_token_verify(struct web_token *token, const char *key_set)
 {
-    json_t *set = json_loads(key_set, 0, NULL);
+    json_t *set = json_loads(key_set, 0, nullptr);
     const json_t *keys = json_object_get(set, "keys");
     bool is_signed = false;
 
@@ -168,7 +168,7 @@ bool web_token_has(const struct web_token *token,
         const char *text = json_string_value(
             json_is_array(claim) ? json_array_get(claim, i) : claim);
 
-        if (text != NULL && wildcard_match(value, text, &syntax)) {
+        if (text != nullptr && wildcard_match(value, text, &syntax)) {
             return true;
         }
     }
@@ -193,10 +193,10 @@ int web_token_check_time(const struct web_token *token, int64_t now_s)
  * usable. */
 static json_t *reduce_key(const json_t *key)
 {
-    static const char *const names[] = { "kty", "kid", "alg", "n", "e",
-                                         "crv", "x",   "y",   NULL };
+    static const char *const names[] = { "kty", "kid", "alg", "n",    "e",
+                                         "crv", "x",   "y",   nullptr };
     bool is_rsa = strcmp(member(key, "kty"), "RSA") == 0;
-    cjose_jwk_t *jwk = NULL;
+    cjose_jwk_t *jwk = nullptr;
     json_t *copy;
     size_t n_bits;
 
@@ -204,20 +204,20 @@ static json_t *reduce_key(const json_t *key)
         (is_rsa ? *member(key, "n") == '\0' || *member(key, "e") == '\0'
                 : strcmp(member(key, "kty"), "EC") != 0 ||
                       *member(key, "x") == '\0' || *member(key, "y") == '\0')) {
-        return NULL;
+        return nullptr;
     }
     copy = json_object();
-    for (const char *const *name = names; *name != NULL; name++) {
+    for (const char *const *name = names; *name != nullptr; name++) {
         if (*member(key, *name) != '\0') {
             (void)json_object_set(copy, *name, json_object_get(key, *name));
         }
     }
-    jwk = copy != NULL ? cjose_jwk_import_json(copy, NULL) : NULL;
-    n_bits = jwk != NULL ? cjose_jwk_get_keysize(jwk, NULL) : 0;
+    jwk = copy != nullptr ? cjose_jwk_import_json(copy, nullptr) : nullptr;
+    n_bits = jwk != nullptr ? cjose_jwk_get_keysize(jwk, nullptr) : 0;
     (void)cjose_jwk_release(jwk);
     if (n_bits < (is_rsa ? RSA_BITS_MIN : 1) || n_bits > RSA_BITS_MAX) {
         json_decref(copy);
-        return NULL;
+        return nullptr;
     }
     return copy;
 }
@@ -231,13 +231,13 @@ static const char *reduce_keys(const json_t *keys, json_t *usable)
     for (size_t i = 0; i < json_array_size(keys); i++) {
         const json_t *key = json_array_get(keys, i);
 
-        if (json_object_get(key, "d") != NULL) {
+        if (json_object_get(key, "d") != nullptr) {
             return "contains a private key";
         }
         (void)json_array_append_new(usable, reduce_key(key));
     }
     return json_array_size(usable) > 0
-               ? NULL
+               ? nullptr
                : "has no array \"keys\" with a key for signatures: RSA of 2048 "
                  "to 8192 bits, or EC";
 }
@@ -254,25 +254,26 @@ char *web_token_compact_keys(struct arena *arena,
     if (strlen(text) > WEB_TOKEN_KEYS_SIZE_MAX) {
         errmsg_set(msg, "The key set has more than %u KiB",
                    WEB_TOKEN_KEYS_SIZE_MAX >> 10);
-        return NULL;
+        return nullptr;
     }
     set = json_loads(text, JSON_REJECT_DUPLICATES, &error);
-    if (set == NULL) {
+    if (set == nullptr) {
         errmsg_set(msg, "Invalid JSON in line %d: %s", error.line, error.text);
-        return NULL;
+        return nullptr;
     }
     result = json_pack("{s:[]}", "keys");
     defect = reduce_keys(json_object_get(set, "keys"),
                          json_object_get(result, "keys"));
-    if (defect == NULL && json_dumpb(result, compact, CLUSTER_S3_TEXT_SIZE_MAX,
-                                     JSON_COMPACT) > CLUSTER_S3_TEXT_SIZE_MAX) {
+    if (defect == nullptr &&
+        json_dumpb(result, compact, CLUSTER_S3_TEXT_SIZE_MAX, JSON_COMPACT) >
+            CLUSTER_S3_TEXT_SIZE_MAX) {
         defect = "has more than 20 KiB of keys";
     }
     json_decref(result);
     json_decref(set);
-    if (defect != NULL) {
+    if (defect != nullptr) {
         errmsg_set(msg, "The key set %s", defect);
-        return NULL;
+        return nullptr;
     }
     return compact;
 }

@@ -30,12 +30,12 @@ static bool admits_admins(enum rpc_callers callers)
 static bool is_removed(const struct cluster_map *map, const struct role *node)
 {
     return node->id <= map->last_node &&
-           cluster_map_node(map, (uint32_t)node->id) == NULL;
+           cluster_map_node(map, (uint32_t)node->id) == nullptr;
 }
 
 bool access_can_mirror(const struct cluster_client_entry *client)
 {
-    return client != NULL && client->confines.is_read_only &&
+    return client != nullptr && client->confines.is_read_only &&
            client->confines.path[0] == '\0' &&
            client->confines.squash == GABION__SQUASH__SQUASH_NONE;
 }
@@ -52,7 +52,7 @@ static const char *find_client_denial(const struct cluster_map *map,
     if (cluster_reuse_is_removed(map, role->id)) {
         return "it has been removed";
     }
-    if ((client == NULL || client->confines.number == 0) &&
+    if ((client == nullptr || client->confines.number == 0) &&
         cluster_reuse_is_confined(role->id)) {
         return "this node's cluster map does not list the client yet, or no "
                "longer";
@@ -60,7 +60,7 @@ static const char *find_client_denial(const struct cluster_map *map,
     return callers == RPC_FOR_ADMINS || callers == RPC_FOR_ADMINS_LOGGED ||
                    (callers == RPC_FOR_MIRRORS && !access_can_mirror(client))
                ? "only administrators may do that"
-               : NULL;
+               : nullptr;
 }
 
 /* Without an agreed time, both the local clock and the last agreed time,
@@ -96,18 +96,19 @@ static const char *find_denial(const struct access *access,
                                enum rpc_callers callers)
 {
     struct cluster_map *map = map_tracker_get(access->maps);
-    const char *fault = NULL;
+    const char *fault = nullptr;
 
     if (role->kind == ROLE_NODE) {
-        fault = is_removed(map, role) ? "it has been removed" : NULL;
+        fault = is_removed(map, role) ? "it has been removed" : nullptr;
     } else if (role->kind == ROLE_CLIENT) {
         fault = find_client_denial(map, role, callers);
     } else if (cluster_admins_is_revoked(map, role->name, serial)) {
-        fault = cluster_admins_find(map, role->name, serial) != NULL
+        fault = cluster_admins_find(map, role->name, serial) != nullptr
                     ? "it has been revoked"
                     : "its name has been revoked, see gabion identity --help";
     }
-    if (fault == NULL && role->kind != ROLE_NODE && !admits_admins(callers)) {
+    if (fault == nullptr && role->kind != ROLE_NODE &&
+        !admits_admins(callers)) {
         fault = "only nodes may do that";
     }
     cluster_map_unref(map);
@@ -144,7 +145,7 @@ static void note_caller(struct access *access,
     if (role->kind == ROLE_ADMIN) {
         admin_recorder_note(access->admins, role->name, certificate);
     }
-    if (access->callers != NULL && role->kind != ROLE_NODE &&
+    if (access->callers != nullptr && role->kind != ROLE_NODE &&
         (method == &rpc_cluster_get_map || method == &rpc_block_node_stats)) {
         callers_note(access->callers, role, certificate);
     }
@@ -169,14 +170,14 @@ int access_admit(void *context,
         fault = "its certificate has expired";
     }
     /* Otherwise a node could obtain the certificate of any role. */
-    if (caller->forwarded_from != NULL && method == &rpc_cluster_renew) {
+    if (caller->forwarded_from != nullptr && method == &rpc_cluster_renew) {
         fault = "a certificate is renewed only over a direct connection";
     }
-    if (fault != NULL) {
+    if (fault != nullptr) {
         refuse(access, caller, method, fault, why);
         return -EACCES;
     }
-    if (caller->forwarded_from == NULL) {
+    if (caller->forwarded_from == nullptr) {
         note_caller(access, role, &certificate, method);
     }
     return 0;
@@ -193,7 +194,7 @@ static const struct cluster_client_entry *find_client(
                    rpc_request_caller(request, ret_caller) == 0 &&
                    ret_caller->role.kind == ROLE_CLIENT
                ? cluster_map_client(map, ret_caller->role.id)
-               : NULL;
+               : nullptr;
 }
 
 /* Authorize the content of a client's request. Errors: -EACCES, with `why` */
@@ -234,7 +235,7 @@ static int check_secret(struct access *access,
         const Gabion__Op *op = submit->op[i];
 
         if (op->body_case == GABION__OP__BODY_ANNOTATE &&
-            op->annotate != NULL && op->annotate->ino == FILESYSTEM_ROOT &&
+            op->annotate != nullptr && op->annotate->ino == FILESYSTEM_ROOT &&
             rpc_request_caller(request, &caller) == 0 &&
             caller.role.kind == ROLE_CLIENT) {
             refuse(access, &caller, &rpc_meta_submit,
@@ -261,7 +262,7 @@ static void authorize_and_throttle(struct rpc_request *request, void *context)
         find_client(map, request, &caller);
     int rc = check_secret(wrapper->access, request, &why);
 
-    if (rc == 0 && client != NULL) {
+    if (rc == 0 && client != nullptr) {
         call.client = client->id;
         call.limits = client->limits;
         rc =
@@ -281,7 +282,7 @@ void access_wrap_method(struct access *access,
 {
     /* The target of a forwarded call checks and limits it. */
     if (binding->method->callers != RPC_FOR_MOUNTS ||
-        binding->method->request_type == NULL) {
+        binding->method->request_type == nullptr) {
         return;
     }
     *ret_wrapper =

@@ -31,7 +31,7 @@ static bool is_missing(const struct cluster_map *map,
                        const char *serial)
 {
     return map->n_admins < CLUSTER_ADMINS_MAX &&
-           cluster_admins_find(map, name, serial) == NULL;
+           cluster_admins_find(map, name, serial) == nullptr;
 }
 
 static void enqueue(struct admin_recorder *recorder,
@@ -85,7 +85,7 @@ static int call_leader(struct admin_recorder *recorder,
     change.action = GABION__IDENTITY_ACTION__IDENTITY_RECORD;
     change.identity = &identity;
     return CALL_ADMINISTER(
-        leader, NULL, .body_case = GABION__ADMINISTER_REQUEST__BODY_IDENTITY,
+        leader, nullptr, .body_case = GABION__ADMINISTER_REQUEST__BODY_IDENTITY,
         .identity = &change);
 }
 
@@ -132,19 +132,19 @@ int admin_recorder_new(struct rpc_client *rpc,
 {
     struct admin_recorder *recorder = calloc(1, sizeof *recorder);
 
-    if (recorder == NULL) {
+    if (recorder == nullptr) {
         return -ENOMEM;
     }
     recorder->rpc = rpc;
     recorder->maps = maps;
-    (void)pthread_mutex_init(&recorder->lock, NULL);
+    (void)pthread_mutex_init(&recorder->lock, nullptr);
     *ret_recorder = recorder;
     return 0;
 }
 
 void admin_recorder_free(struct admin_recorder *recorder)
 {
-    if (recorder != NULL) {
+    if (recorder != nullptr) {
         (void)pthread_mutex_destroy(&recorder->lock);
         free(recorder);
     }

@@ -183,7 +183,7 @@ static int confine_create(const struct authorizer *authorizer,
 {
     bool is_root_only =
         root_only_node(create->mode, create->rdev) ||
-        (create->presets != NULL && create->presets->annotation.len > 0);
+        (create->presets != nullptr && create->presets->annotation.len > 0);
     int rc = confine_root_only(authorizer, is_root_only, why);
 
     if (rc == 0 && ino_realm(create->ino) != ino_realm(create->parent)) {
@@ -207,7 +207,7 @@ static int confine_commit(const struct authorizer *authorizer,
     }
     for (size_t i = 0; i < commit->n_file && rc == 0; i++) {
         rc = check_ino(authorizer, commit->file[i]->ino, why);
-        if (commit->file[i]->set != NULL) {
+        if (commit->file[i]->set != nullptr) {
             squash_attr(authorizer, commit->file[i]->set);
         }
     }
@@ -221,13 +221,13 @@ static int confine_publish(const struct authorizer *authorizer,
     Gabion__FileProperties *properties = publish->properties;
     int rc = 0;
 
-    if (properties != NULL) {
+    if (properties != nullptr) {
         rc = confine_root_only(authorizer, properties->annotation.len > 0, why);
         properties->uid = squash(authorizer, properties->uid);
         properties->gid = squash(authorizer, properties->gid);
         properties->mode = squash_mode(authorizer, properties->mode);
     }
-    return rc == 0 && publish->content != NULL
+    return rc == 0 && publish->content != nullptr
                ? confine_commit(authorizer, publish->content, why)
                : rc;
 }
@@ -240,7 +240,7 @@ static int confine_annotate(const struct authorizer *authorizer,
         annotate->annotation.len > 0 || annotate->expected.len > 0;
     int rc = confine_root_only(authorizer, is_root_only, why);
 
-    if (annotate->set != NULL) {
+    if (annotate->set != nullptr) {
         squash_attr(authorizer, annotate->set);
     }
     return rc != 0 ? rc : check_annotation(annotate->ino, why);
@@ -518,7 +518,7 @@ static int check_find_lock(const struct authorizer *authorizer,
 {
     int rc = check_session(authorizer, request->session, why);
 
-    return rc != 0 || request->lock == NULL
+    return rc != 0 || request->lock == nullptr
                ? rc
                : check_ino(authorizer, request->lock->ino, why);
 }
@@ -564,7 +564,8 @@ static int check_read_key(const struct authorizer *authorizer,
                           const Gabion__BlockKey *key,
                           struct errmsg *why)
 {
-    return key == NULL ? 0 : check_object(authorizer, &key->object, false, why);
+    return key == nullptr ? 0
+                          : check_object(authorizer, &key->object, false, why);
 }
 
 static int check_get_block(const struct authorizer *authorizer,
@@ -596,7 +597,7 @@ static int check_put_block(const struct authorizer *authorizer,
         errmsg_set(why, "only nodes may use the reserved disk space");
         rc = -EACCES;
     }
-    return rc != 0 || request->key == NULL
+    return rc != 0 || request->key == nullptr
                ? rc
                : check_object(authorizer, &request->key->object, true, why);
 }

@@ -41,7 +41,7 @@ static struct call_cost cost_of_submit(const Gabion__SubmitRequest *request)
             cost.ops += op->commit_writes->n_file;
             cost.bytes += count_inline(op->commit_writes);
         } else if (op->body_case == GABION__OP__BODY_PUBLISH &&
-                   op->publish->content != NULL) {
+                   op->publish->content != nullptr) {
             cost.ops++;
             cost.bytes += count_inline(op->publish->content);
         } else {

@@ -65,7 +65,7 @@ static bool is_removed(const struct cluster_map *map,
     }
     return cluster_reuse_is_removed(map, role->id) ||
            (cluster_reuse_is_confined(role->id) &&
-            cluster_map_client(map, role->id) == NULL);
+            cluster_map_client(map, role->id) == nullptr);
 }
 
 struct callers_entry *callers_list(struct callers *callers,
@@ -78,7 +78,7 @@ struct callers_entry *callers_list(struct callers *callers,
     *ret_n = 0;
     LOCK_GUARD(&callers->lock);
     list = calloc(callers->n + 1, sizeof *list);
-    for (size_t i = 0; list != NULL && i < callers->n; i++) {
+    for (size_t i = 0; list != nullptr && i < callers->n; i++) {
         const struct callers_entry *entry = &callers->entries[i];
 
         if (entry->certificate.ends_s > now_s && !is_removed(map, entry)) {
@@ -92,17 +92,17 @@ int callers_new(struct callers **ret_callers)
 {
     struct callers *callers = calloc(1, sizeof *callers);
 
-    if (callers == NULL) {
+    if (callers == nullptr) {
         return -ENOMEM;
     }
-    (void)pthread_mutex_init(&callers->lock, NULL);
+    (void)pthread_mutex_init(&callers->lock, nullptr);
     *ret_callers = callers;
     return 0;
 }
 
 void callers_free(struct callers *callers)
 {
-    if (callers != NULL) {
+    if (callers != nullptr) {
         (void)pthread_mutex_destroy(&callers->lock);
         free(callers->entries);
         free(callers);

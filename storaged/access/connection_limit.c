@@ -102,7 +102,7 @@ static const char *check_limits_locked(const struct in6_addr *host)
     if (n_connections >= MIN(limit.rlim_cur / 2, CONNECTION_LIMIT_TOTAL)) {
         return "too many connections in total";
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Count a new connection and return NULL, or return the reason to refuse it. */
@@ -113,12 +113,12 @@ static const char *admit_locked(int fd, const struct sockaddr_storage *address)
 
     sweep_locked(fd, false);
     why = check_limits_locked(&connection.host);
-    if (why != NULL && clock_mono_ms() >= next_sweep_ms) {
+    if (why != nullptr && clock_mono_ms() >= next_sweep_ms) {
         sweep_locked(fd, true);
         next_sweep_ms = clock_mono_ms() + CONNECTION_LIMIT_SWEEP_MS;
         why = check_limits_locked(&connection.host);
     }
-    if (why == NULL) {
+    if (why == nullptr) {
         connections[n_connections++] = connection;
     }
     return why;
@@ -170,7 +170,7 @@ static void reserve_fd_locked(void)
 static int accept_one_locked(int listener, int flags, struct caller *ret_caller)
 {
     int fd = raw_accept(listener, flags, ret_caller);
-    const char *why = NULL;
+    const char *why = nullptr;
 
     if (fd >= 0 && express_accept(listener, fd)) {
         fd = -ECONNABORTED;
@@ -182,7 +182,7 @@ static int accept_one_locked(int listener, int flags, struct caller *ret_caller)
         fd = raw_accept(listener, flags, ret_caller);
         why = "out of file descriptors";
     }
-    if (fd >= 0 && why != NULL) {
+    if (fd >= 0 && why != nullptr) {
         refuse(fd, ret_caller, why);
         fd = -ECONNABORTED;
     }
@@ -229,7 +229,7 @@ int connection_limit_accept(int listener,
     if (fd >= 0) {
         enable_keepalive(fd);
     }
-    if (fd >= 0 && ret_address != NULL) {
+    if (fd >= 0 && ret_address != nullptr) {
         memcpy(ret_address, &caller.address, MIN(*address_size, caller.size));
         *address_size = caller.size;
     }

@@ -47,8 +47,8 @@ static bool belongs_to_node(const struct identity *identity, uint64_t id)
  * be NULL. */
 static struct identity *choose_newer(struct identity *a, struct identity *b)
 {
-    bool is_b =
-        a == NULL || (b != NULL && identity_issued_s(b) > identity_issued_s(a));
+    bool is_b = a == nullptr ||
+                (b != nullptr && identity_issued_s(b) > identity_issued_s(a));
 
     identity_unref(is_b ? a : b);
     return is_b ? b : a;
@@ -61,13 +61,13 @@ static struct identity *choose_newer(struct identity *a, struct identity *b)
 static struct identity *load_own(const char *dir, uint32_t id)
 {
     struct identity_stamp stamp = { 0 };
-    struct identity *identity = NULL;
+    struct identity *identity = nullptr;
     struct errmsg msg = { "out of memory" };
     char *path;
     int rc;
 
     if (asprintf(&path, "%s/" NAME, dir) < 0) {
-        return NULL;
+        return nullptr;
     }
     rc = identity_load_changed(path, &stamp, &identity, &msg);
     free(path);
@@ -79,7 +79,7 @@ static struct identity *load_own(const char *dir, uint32_t id)
         log_warn("ignoring the renewed identity error=\"%s\"",
                  rc == 0 ? "it belongs to another node" : msg.text);
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Issue an identity for node `id`, in memory only. */
@@ -89,9 +89,9 @@ static int issue_own(const char *authority_path,
                      struct errmsg *msg)
 {
     const struct role role = { .kind = ROLE_NODE, .id = id };
-    struct authority *authority = NULL;
-    struct key_request *key = NULL;
-    char *certificates = NULL;
+    struct authority *authority = nullptr;
+    struct key_request *key = nullptr;
+    char *certificates = nullptr;
     int rc = authority_load(authority_path, &authority, msg);
 
     if (rc == 0) {
@@ -120,7 +120,7 @@ int identity_renewer_load(const char *path,
                           struct identity **ret_identity,
                           struct errmsg *msg)
 {
-    struct identity *configured = NULL;
+    struct identity *configured = nullptr;
     struct identity *own;
     int rc = identity_load(path, &configured, msg);
 
@@ -131,8 +131,8 @@ int identity_renewer_load(const char *path,
         return -EINVAL;
     }
     own = load_own(dir, id);
-    if (configured == NULL && own == NULL) {
-        if (rc == -EKEYEXPIRED && authority != NULL) {
+    if (configured == nullptr && own == nullptr) {
+        if (rc == -EKEYEXPIRED && authority != nullptr) {
             return issue_own(authority, id, ret_identity, msg);
         }
         return rc;
@@ -165,7 +165,7 @@ static void reload_files(struct identity_renewer *renewer)
 
     for (size_t i = 0; i < N_FILES; i++) {
         struct identity *current = renewer->config.identity;
-        struct identity *found = NULL;
+        struct identity *found = nullptr;
         struct errmsg msg = { "out of memory" };
         bool is_first_check = renewer->stamps[i].changed_ns == 0;
         int rc =
@@ -191,7 +191,7 @@ static void reload_files(struct identity_renewer *renewer)
 /* NULL unless the file holds a valid identity of node `id`. */
 static struct identity *try_file(const char *path, uint32_t id)
 {
-    struct identity *identity = NULL;
+    struct identity *identity = nullptr;
     struct errmsg ignored;
 
     if (identity_load(path, &identity, &ignored) == 0 &&
@@ -199,7 +199,7 @@ static struct identity *try_file(const char *path, uint32_t id)
         return identity;
     }
     identity_unref(identity);
-    return NULL;
+    return nullptr;
 }
 
 /* The identity was chosen or issued while the time was wrong, or it has
@@ -212,14 +212,14 @@ static void replace_outdated(struct identity_renewer *renewer)
         renewal_revert(&renewer->renewal, config->identity);
     struct errmsg ignored;
 
-    if (found == NULL) {
+    if (found == nullptr) {
         found = choose_newer(try_file(config->path, id),
                              try_file(renewer->own, id));
     }
-    if (found == NULL && config->authority != NULL) {
+    if (found == nullptr && config->authority != nullptr) {
         (void)issue_own(config->authority, id, &found, &ignored);
     }
-    if (found != NULL) {
+    if (found != nullptr) {
         switch_identity(renewer, found);
     }
 }
@@ -285,7 +285,7 @@ int identity_renewer_new(const struct identity_renewer_config *config,
 {
     struct identity_renewer *renewer = calloc(1, sizeof *renewer);
 
-    if (renewer == NULL) {
+    if (renewer == nullptr) {
         return -ENOMEM;
     }
     renewer->config = *config;
@@ -295,7 +295,7 @@ int identity_renewer_new(const struct identity_renewer_config *config,
                                          .keep = save,
                                          .context = renewer };
     if (asprintf(&renewer->own, "%s/" NAME, config->dir) < 0) {
-        renewer->own = NULL;
+        renewer->own = nullptr;
         identity_renewer_free(renewer);
         return -ENOMEM;
     }
@@ -305,7 +305,7 @@ int identity_renewer_new(const struct identity_renewer_config *config,
 
 void identity_renewer_free(struct identity_renewer *renewer)
 {
-    if (renewer != NULL) {
+    if (renewer != nullptr) {
         identity_unref(renewer->config.identity);
         renewal_close(&renewer->renewal);
         free(renewer->own);
@@ -315,14 +315,15 @@ void identity_renewer_free(struct identity_renewer *renewer)
 
 int identity_renewer_start(struct identity_renewer *renewer)
 {
-    return renewer != NULL ? worker_start_shared(&renewer->worker, "identity",
-                                                 step, renewer, 0)
-                           : 0;
+    return renewer != nullptr
+               ? worker_start_shared(&renewer->worker, "identity", step,
+                                     renewer, 0)
+               : 0;
 }
 
 void identity_renewer_stop(struct identity_renewer *renewer)
 {
-    if (renewer != NULL) {
+    if (renewer != nullptr) {
         worker_stop(&renewer->worker);
     }
 }

@@ -44,7 +44,7 @@ static const Gabion__CommitWrites *new_data_of(const Gabion__Op *op)
         return op->publish->content;
     }
     return op->body_case == GABION__OP__BODY_COMMIT_WRITES ? op->commit_writes
-                                                           : NULL;
+                                                           : nullptr;
 }
 
 int key_guard_check(const struct cluster_map *map,
@@ -54,7 +54,7 @@ int key_guard_check(const struct cluster_map *map,
     for (size_t i = 0; i < request->n_op; i++) {
         const Gabion__CommitWrites *commit = new_data_of(request->op[i]);
 
-        if (commit != NULL && has_outdated(map, commit)) {
+        if (commit != nullptr && has_outdated(map, commit)) {
             errmsg_set(
                 msg,
                 "the data is encrypted with the key of a removed volume: write "

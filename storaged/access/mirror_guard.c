@@ -25,7 +25,7 @@ static bool may_change(const struct cluster_map *map,
 static bool is_exempt(bool is_mirror, const Gabion__Op *op)
 {
     if (op->body_case == GABION__OP__BODY_SET_RETENTION) {
-        return is_mirror && op->set_retention->retention == NULL &&
+        return is_mirror && op->set_retention->retention == nullptr &&
                op->set_retention->pin == GABION__PIN_CHANGE__PIN_SET;
     }
     return op_permission(op) == OP_FOR_READERS ||

@@ -74,10 +74,10 @@ static struct account *find_account_locked(struct throttle *throttle,
     struct account *account = HASH_ENTRY(
         hash_table_find(&throttle->accounts, hash), struct account, link);
 
-    if (account == NULL) {
+    if (account == nullptr) {
         prune_locked(throttle);
         account = calloc(1, sizeof *account);
-        if (account != NULL) {
+        if (account != nullptr) {
             hash_table_insert(&throttle->accounts, &account->link, hash);
         }
     }
@@ -98,10 +98,10 @@ static int hold_locked(struct throttle *throttle,
         return -EAGAIN;
     }
     held = malloc(sizeof *held);
-    if (held == NULL) {
+    if (held == nullptr) {
         return -ENOMEM;
     }
-    while (*link != NULL && (*link)->due_ms <= due_ms) {
+    while (*link != nullptr && (*link)->due_ms <= due_ms) {
         link = &(*link)->next;
     }
     *held = (struct held){ *call, account, due_ms, *link };
@@ -128,7 +128,7 @@ static int charge_locked(struct throttle *throttle,
     int64_t wait_ns;
     int rc = 0;
 
-    if (account == NULL) {
+    if (account == nullptr) {
         return -ENOMEM;
     }
     token_bucket = &account->buckets[cost->kind];
@@ -183,11 +183,11 @@ static struct held *take_due(struct throttle *throttle, int64_t *ret_wait_ms)
 
     LOCK_GUARD(&throttle->lock);
     first = throttle->held;
-    *ret_wait_ms = first != NULL ? first->due_ms - clock_mono_ms() : -1;
+    *ret_wait_ms = first != nullptr ? first->due_ms - clock_mono_ms() : -1;
     if (*ret_wait_ms > 0 && !throttle->is_stopped) {
-        first = NULL;
+        first = nullptr;
     }
-    if (first != NULL) {
+    if (first != nullptr) {
         throttle->held = first->next;
         throttle->n_held--;
         first->account->n_held--;
@@ -202,7 +202,7 @@ static int64_t serve_due(void *context)
     struct held *held;
     int64_t wait_ms;
 
-    while ((held = take_due(throttle, &wait_ms)) != NULL) {
+    while ((held = take_due(throttle, &wait_ms)) != nullptr) {
         held->call.handler(held->call.request, held->call.context);
         free(held);
     }
@@ -213,10 +213,10 @@ int throttle_new(struct throttle **ret_throttle)
 {
     struct throttle *throttle = calloc(1, sizeof *throttle);
 
-    if (throttle == NULL) {
+    if (throttle == nullptr) {
         return -ENOMEM;
     }
-    (void)pthread_mutex_init(&throttle->lock, NULL);
+    (void)pthread_mutex_init(&throttle->lock, nullptr);
     *ret_throttle = throttle;
     return 0;
 }
@@ -238,7 +238,7 @@ void throttle_stop(struct throttle *throttle)
 
 void throttle_free(struct throttle *throttle)
 {
-    if (throttle == NULL) {
+    if (throttle == nullptr) {
         return;
     }
     HASH_TABLE_FOR_EACH (link, &throttle->accounts) {

@@ -18,7 +18,7 @@ struct visibility visibility_of(const struct rpc_request *rpc,
         return visibility;
     }
     client = cluster_map_client(map, caller.role.id);
-    if (client == NULL || client->confines.number == 0) {
+    if (client == nullptr || client->confines.number == 0) {
         visibility.is_confined = cluster_reuse_is_confined(caller.role.id) ||
                                  cluster_reuse_is_removed(map, caller.role.id);
     } else if (client->confines.path[0] != '\0') {

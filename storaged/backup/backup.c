@@ -193,14 +193,15 @@ static int open_all(struct backup_run *run, struct shard_copies *copies)
 static int check_and_checkpoint(struct backup_run *run, struct shard_copy *copy)
 {
     struct meta_findings findings = { .n = 0 };
-    int rc = copy->db != NULL ? meta_check(copy->db, NULL, NULL, &findings)
-                              : -EBADMSG;
+    int rc = copy->db != nullptr
+                 ? meta_check(copy->db, nullptr, nullptr, &findings)
+                 : -EBADMSG;
 
     if (rc == 0 || rc == -EBUSY) { /* a move goes on after a restore */
         run->result->n_inconsistencies += findings.n;
         meta_findings_clear(&findings);
         meta_reader_close(copy->reader);
-        copy->reader = NULL;
+        copy->reader = nullptr;
         rc = meta_db_checkpoint(copy->db);
     }
     return rc;
@@ -208,16 +209,16 @@ static int check_and_checkpoint(struct backup_run *run, struct shard_copy *copy)
 
 static int copy_packs(struct backup_run *run, struct shard_copies *copies)
 {
-    struct backup_packs *packs = NULL;
+    struct backup_packs *packs = nullptr;
     int rc = backup_packs_new(run->backup->rpc, run->backup->map, &packs);
 
     for (size_t i = 0; i < run->n_shards && rc == 0; i++) {
         const struct shard_copy *copy = &copies->shards[i];
 
         progress_show(&run->progress, i, run->n_shards, "copying small files");
-        rc = copy->db != NULL ? backup_packs_copy(packs, copy->db, copy->reader,
-                                                  &run->missed)
-                              : -EBADMSG;
+        rc = copy->db != nullptr ? backup_packs_copy(packs, copy->db,
+                                                     copy->reader, &run->missed)
+                                 : -EBADMSG;
     }
     progress_clear(&run->progress);
     backup_packs_free(packs);
@@ -229,8 +230,8 @@ static int copy_packs(struct backup_run *run, struct shard_copies *copies)
 static int check_complete(struct backup_run *run,
                           const struct shard_copy *first)
 {
-    struct meta_reader *reader = NULL;
-    struct cluster_map *map = NULL;
+    struct meta_reader *reader = nullptr;
+    struct cluster_map *map = nullptr;
     int rc = meta_reader_open(first->db, &reader);
 
     if (rc == 0) {
@@ -251,7 +252,7 @@ static int check_complete(struct backup_run *run,
 static int finish(struct backup_run *run)
 {
     struct shard_copies *copies = calloc(1, sizeof *copies);
-    int rc = copies != NULL ? open_all(run, copies) : -ENOMEM;
+    int rc = copies != nullptr ? open_all(run, copies) : -ENOMEM;
 
     if (rc == 0) {
         rc = check_complete(run, &copies->shards[0]);
@@ -265,7 +266,7 @@ static int finish(struct backup_run *run)
     for (size_t i = 0; i < run->n_shards && rc == 0; i++) {
         rc = check_and_checkpoint(run, &copies->shards[i]);
     }
-    if (copies != NULL) {
+    if (copies != nullptr) {
         shard_copies_close(copies);
     }
     free(copies);
@@ -283,7 +284,7 @@ static int verify(struct backup_run *run, size_t i, Gabion__BackupShard *entry)
     const struct meta_shard_id id = { shard->id, shard->first_slot,
                                       shard->last_slot };
     const char *path = run->jobs[i].path;
-    struct meta_db *db = NULL;
+    struct meta_db *db = nullptr;
     int rc;
 
     file_copy_remove_log(path);
@@ -333,12 +334,12 @@ static int write_list(struct backup_run *run)
 /* Remove DIR.partial, whether this run or an interrupted one created it. */
 static void remove_partial(const struct backup_run *run)
 {
-    char *list = NULL;
+    char *list = nullptr;
 
     for (uint32_t i = 0; i < SHARDS_MAX; i++) {
         char *path = backup_manifest_shard_path(run->dir, i);
 
-        if (path != NULL) {
+        if (path != nullptr) {
             file_copy_remove(path);
         }
         free(path);
@@ -409,11 +410,11 @@ static int begin(struct backup_run *run)
     }
     if (asprintf(&run->dir, "%.*s.partial", (int)length, run->backup->dir) <
         0) {
-        run->dir = NULL;
+        run->dir = nullptr;
         return -ENOMEM;
     }
     if (asprintf(&run->meta, "%s/meta", run->dir) < 0) {
-        run->meta = NULL;
+        run->meta = nullptr;
         return -ENOMEM;
     }
     for (uint32_t i = 0; i < run->n_shards; i++) {
@@ -422,7 +423,7 @@ static int begin(struct backup_run *run)
         job->run = run;
         job->shard = i;
         job->path = backup_manifest_shard_path(run->dir, i);
-        if (job->path == NULL) {
+        if (job->path == nullptr) {
             return -ENOMEM;
         }
     }
@@ -449,7 +450,7 @@ int backup_take(const struct backup *backup,
     bool is_begun;
     int rc;
 
-    if (run == NULL) {
+    if (run == nullptr) {
         return -ENOMEM;
     }
     *ret_result = (struct backup_result){ 0 };
@@ -457,7 +458,7 @@ int backup_take(const struct backup *backup,
     run->n_shards = backup->map->n_shards;
     run->result = ret_result;
     run->msg = msg;
-    (void)pthread_mutex_init(&run->lock, NULL);
+    (void)pthread_mutex_init(&run->lock, nullptr);
     progress_init(&run->progress, backup->progress);
     rc = begin(run);
     is_begun = rc == 0;

@@ -35,7 +35,7 @@ static int change(const struct backup_hold *hold,
 /* worker_step. Sealing finds out whether a failure has mattered. */
 static int64_t renew(void *context)
 {
-    (void)change(context, GABION__HOLD_ACTION__HOLD_RENEW, OPEN_MS, NULL);
+    (void)change(context, GABION__HOLD_ACTION__HOLD_RENEW, OPEN_MS, nullptr);
     return RENEW_MS;
 }
 
@@ -57,7 +57,7 @@ int backup_hold_new(const struct backup *backup,
     struct backup_hold *hold = calloc(1, sizeof *hold);
     int rc;
 
-    if (hold == NULL) {
+    if (hold == nullptr) {
         return -ENOMEM;
     }
     hold->backup = backup;
@@ -91,9 +91,9 @@ void backup_hold_commit(struct backup_hold *hold, bool supersedes)
 
 void backup_hold_free(struct backup_hold *hold)
 {
-    if (hold != NULL) {
+    if (hold != nullptr) {
         worker_stop(&hold->renewer);
-        (void)change(hold, GABION__HOLD_ACTION__HOLD_END, 0, NULL);
+        (void)change(hold, GABION__HOLD_ACTION__HOLD_END, 0, nullptr);
         free(hold);
     }
 }

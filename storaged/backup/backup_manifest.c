@@ -25,7 +25,7 @@ char *backup_manifest_shard_path(const char *dir, uint32_t shard)
     char *path;
 
     return asprintf(&path, "%s/meta/shard-%" PRIu32 ".db", dir, shard) < 0
-               ? NULL
+               ? nullptr
                : path;
 }
 
@@ -39,7 +39,7 @@ static int sum(int fd, uint64_t *ret_size, uint32_t *ret_checksum)
     size_t n_chunks = end > 0 ? (size_t)((end - 1) / META_COPY_CHUNK + 1) : 0;
     uint32_t *checksums = calloc(n_chunks + 1, sizeof *checksums);
     uint8_t *data = malloc(META_COPY_CHUNK);
-    int rc = checksums != NULL && data != NULL ? 0 : -ENOMEM;
+    int rc = checksums != nullptr && data != nullptr ? 0 : -ENOMEM;
 
     if (end < 0 || lseek(fd, 0, SEEK_SET) != 0) {
         rc = -EIO;
@@ -93,14 +93,14 @@ int backup_manifest_load(const char *dir,
                          Gabion__Backup **ret_list,
                          struct errmsg *msg)
 {
-    ProtobufCMessage *message = NULL;
+    ProtobufCMessage *message = nullptr;
     struct errmsg why = { "" };
     int rc = state_file_load_in(dir, NAME, &gabion__backup__descriptor,
                                 &message, &why);
 
-    if (rc == 0 && message != NULL && !is_valid((Gabion__Backup *)message)) {
+    if (rc == 0 && message != nullptr && !is_valid((Gabion__Backup *)message)) {
         errmsg_set(&why, "invalid content");
-        protobuf_c_message_free_unpacked(message, NULL);
+        protobuf_c_message_free_unpacked(message, nullptr);
         rc = -EBADMSG;
     }
     if (rc != 0) {
@@ -115,7 +115,7 @@ int backup_manifest_load(const char *dir,
 /* The manifest of a backup that belongs to `owner`, or NULL. */
 static Gabion__Backup *load_owned(const char *dir, uid_t owner)
 {
-    Gabion__Backup *list = NULL;
+    Gabion__Backup *list = nullptr;
     struct errmsg unused;
     struct stat status;
 
@@ -123,7 +123,7 @@ static Gabion__Backup *load_owned(const char *dir, uid_t owner)
                    status.st_uid == owner &&
                    backup_manifest_load(dir, &list, &unused) == 0
                ? list
-               : NULL;
+               : nullptr;
 }
 
 char *backup_manifest_find_later(const char *dir,
@@ -135,33 +135,34 @@ char *backup_manifest_find_later(const char *dir,
     int64_t newest_ns = list->taken_ns;
     const struct dirent *entry;
     const char *parent;
-    char *found = NULL;
+    char *found = nullptr;
     struct stat own;
     DIR *siblings;
 
-    *ret_later = NULL;
-    if (realpath(dir, real) == NULL || stat(real, &own) != 0) {
-        return NULL;
+    *ret_later = nullptr;
+    if (realpath(dir, real) == nullptr || stat(real, &own) != 0) {
+        return nullptr;
     }
     parent = dirname(real); /* NOLINT: glibc's is thread-safe */
     siblings = opendir(parent);
-    if (siblings == NULL) {
-        return NULL;
+    if (siblings == nullptr) {
+        return nullptr;
     }
-    while ((entry = readdir(siblings)) != NULL) { /* NOLINT: a private stream */
+    /* NOLINTNEXTLINE: a private stream */
+    while ((entry = readdir(siblings)) != nullptr) {
         Gabion__Backup *other;
         char *copy;
 
         (void)snprintf(path, sizeof path, "%s/%s", parent, entry->d_name);
         other = load_owned(path, own.st_uid);
-        if (other == NULL || other->cluster != list->cluster ||
+        if (other == nullptr || other->cluster != list->cluster ||
             other->taken_ns <= newest_ns || other->taken_ns >= before_ns ||
-            (copy = strdup(path)) == NULL) {
-            gabion__backup__free_unpacked(other, NULL);
+            (copy = strdup(path)) == nullptr) {
+            gabion__backup__free_unpacked(other, nullptr);
             continue;
         }
         free(found);
-        gabion__backup__free_unpacked(*ret_later, NULL);
+        gabion__backup__free_unpacked(*ret_later, nullptr);
         found = copy;
         *ret_later = other;
         newest_ns = other->taken_ns;

@@ -278,7 +278,7 @@ int backup_packs_new(struct rpc_client *rpc,
     struct objio_config config = { .placement = map->placement,
                                    .timeout_ms = TIMEOUT_MS,
                                    .hedge_ms = HEDGE_MS };
-    int rc = packs != NULL ? key_ring_new(&source, &packs->keys) : -ENOMEM;
+    int rc = packs != nullptr ? key_ring_new(&source, &packs->keys) : -ENOMEM;
 
     if (rc == 0) {
         packs->rpc = rpc;
@@ -300,7 +300,7 @@ int backup_packs_new(struct rpc_client *rpc,
 
 void backup_packs_free(struct backup_packs *packs)
 {
-    if (packs != NULL) {
+    if (packs != nullptr) {
         objio_free(packs->objio);
         block_client_free(packs->blocks);
         key_ring_free(packs->keys);

@@ -50,7 +50,7 @@ static int begin_copies(struct cluster_pause *pause, struct errmsg *msg)
                        i);
             return -ENOSPC;
         }
-        if (reply == NULL || reply->copy == 0) {
+        if (reply == nullptr || reply->copy == 0) {
             return -EAGAIN;
         }
         point->sources[i] =

@@ -89,9 +89,9 @@ static void remove_directory(const char *path)
  */
 static void remove_new(const struct work *work)
 {
-    char *real = realpath(work->new_meta, NULL);
+    char *real = realpath(work->new_meta, nullptr);
 
-    if (real != NULL) {
+    if (real != nullptr) {
         remove_directory(real);
     }
     free(real);
@@ -103,7 +103,7 @@ static int create_new(struct work *work)
     const struct restore *restore = work->restore;
     int rc = mkdir(work->dir, 0700) == 0 ? 0 : -errno;
 
-    if (rc == 0 && restore->metadata != NULL) {
+    if (rc == 0 && restore->metadata != nullptr) {
         rc = meta_dir_create(restore->data, work->new_meta, restore->metadata,
                              restore->node, work->msg);
     } else if (rc == 0 && mkdir(work->new_meta, 0755) != 0) {
@@ -119,11 +119,11 @@ static int create_new(struct work *work)
  * Errors: -EEXIST there are some */
 static int check_no_replicas(struct work *work)
 {
-    struct raft_log *log = NULL;
-    uint32_t *groups = NULL;
+    struct raft_log *log = nullptr;
+    uint32_t *groups = nullptr;
     size_t n = 0;
     char *path = metadata_log_path(work->meta);
-    int rc = path != NULL
+    int rc = path != nullptr
                  ? raft_log_open(path, work->restore->cluster, &log, work->msg)
                  : -ENOMEM;
 
@@ -167,14 +167,14 @@ static void carry_index(const struct work *work)
  * of its own (storaged/state/meta_dir.h), the link to it goes too. */
 static int remove_old(struct work *work)
 {
-    char *real = realpath(work->meta, NULL);
+    char *real = realpath(work->meta, nullptr);
     int rc;
 
     carry_index(work);
     remove_entry(work->meta, "raft.db");
     remove_entry(work->meta, "copies");
-    rc = rmdir(real != NULL ? real : work->meta) == 0 ? 0 : errno;
-    if (rc != 0 && (real != NULL || (rc != ENOENT && rc != ENOTDIR))) {
+    rc = rmdir(real != nullptr ? real : work->meta) == 0 ? 0 : errno;
+    if (rc != 0 && (real != nullptr || (rc != ENOENT && rc != ENOTDIR))) {
         free(real);
         errmsg_set(work->msg, "%s is not empty: move it away", work->meta);
         return -EEXIST;
@@ -207,11 +207,11 @@ static void *load_state(const struct work *work,
                         const char *name,
                         const ProtobufCMessageDescriptor *type)
 {
-    ProtobufCMessage *message = NULL;
+    ProtobufCMessage *message = nullptr;
     int rc =
-        state_file_load_in(work->restore->data, name, type, &message, NULL);
+        state_file_load_in(work->restore->data, name, type, &message, nullptr);
 
-    return rc == 0 ? message : NULL;
+    return rc == 0 ? message : nullptr;
 }
 
 /* Where the last restore on this node started the counters, if that is known.
@@ -222,11 +222,11 @@ static struct meta_ids load_record(const struct work *work)
         load_state(work, RECORD, &gabion__restore_record__descriptor);
     struct meta_ids ids = { 0 };
 
-    if (record != NULL) {
+    if (record != nullptr) {
         ids = (struct meta_ids){ .sequence = record->sequence,
                                  .session = record->session,
                                  .object = record->object };
-        gabion__restore_record__free_unpacked(record, NULL);
+        gabion__restore_record__free_unpacked(record, nullptr);
     }
     return ids;
 }
@@ -255,8 +255,8 @@ static int save_formation(struct work *work)
 
 static int read_map(struct meta_db *db, Gabion__ClusterMap **ret_map)
 {
-    struct meta_reader *reader = NULL;
-    struct cluster_map *map = NULL;
+    struct meta_reader *reader = nullptr;
+    struct cluster_map *map = nullptr;
     int rc = meta_reader_open(db, &reader);
 
     if (rc == 0) {
@@ -265,7 +265,7 @@ static int read_map(struct meta_db *db, Gabion__ClusterMap **ret_map)
     meta_reader_close(reader);
     if (rc == 0) {
         *ret_map = cluster_map_encode(map);
-        rc = *ret_map != NULL ? 0 : -ENOMEM;
+        rc = *ret_map != nullptr ? 0 : -ENOMEM;
         cluster_map_unref(map);
     }
     return rc;
@@ -275,7 +275,7 @@ static const char *address_of(const Gabion__ClusterMap *map, uint32_t node)
 {
     const Gabion__Node *found = map_edit_find_node(map, node);
 
-    return found != NULL ? found->address : "";
+    return found != nullptr ? found->address : "";
 }
 
 /* If the saved map is missing, other nodes may hold the map of an earlier
@@ -315,7 +315,7 @@ static void take_slots(Gabion__ClusterMap *map, Gabion__ClusterMap *other)
     map->slots = other->slots;
     other->slots = slots;
     while (map->n_shard > other->n_shard) {
-        gabion__shard__free_unpacked(map->shard[--map->n_shard], NULL);
+        gabion__shard__free_unpacked(map->shard[--map->n_shard], nullptr);
     }
 }
 
@@ -327,21 +327,21 @@ static Gabion__ClusterMap *read_other_map(const struct work *work,
 {
     const struct meta_shard_id id = { 0, entry->first_slot, entry->last_slot };
     char *from = backup_manifest_shard_path(dir, 0);
-    Gabion__ClusterMap *map = NULL;
-    struct meta_db *db = NULL;
+    Gabion__ClusterMap *map = nullptr;
+    struct meta_db *db = nullptr;
     struct errmsg unused = { "" };
     uint32_t checksum = 0;
     uint64_t size = 0;
     char to[PATH_MAX];
 
     (void)snprintf(to, sizeof to, "%s/later.db", work->dir);
-    if (from == NULL || file_copy_database(from, to) != 0 ||
+    if (from == nullptr || file_copy_database(from, to) != 0 ||
         backup_manifest_checksum(to, &size, &checksum) != 0 ||
         size != entry->size || checksum != entry->checksum ||
         page_convert_shard_copy(to) != 0 ||
         meta_db_open(to, work->restore->cluster, &id, &db, &unused) != 0 ||
         read_map(db, &map) != 0) {
-        map = NULL;
+        map = nullptr;
     }
     meta_db_close(db);
     file_copy_remove(to);
@@ -355,12 +355,12 @@ static bool offer(const struct work *work,
                   Gabion__ClusterMap *other,
                   Gabion__ClusterMap **newest)
 {
-    const Gabion__ClusterMap *best = *newest != NULL ? *newest : work->map;
-    bool is_better = other != NULL && other->id == best->id &&
+    const Gabion__ClusterMap *best = *newest != nullptr ? *newest : work->map;
+    bool is_better = other != nullptr && other->id == best->id &&
                      other->version >= best->version &&
                      other->n_shard >= work->map->n_shard;
 
-    gabion__cluster_map__free_unpacked(is_better ? *newest : other, NULL);
+    gabion__cluster_map__free_unpacked(is_better ? *newest : other, nullptr);
     *newest = is_better ? other : *newest;
     return is_better;
 }
@@ -377,7 +377,7 @@ static void note_backup(const struct work *work,
 static Gabion__ClusterMap *find_newer_map(const struct work *work)
 {
     const struct restore *restore = work->restore;
-    Gabion__ClusterMap *newest = NULL;
+    Gabion__ClusterMap *newest = nullptr;
     int64_t before_ns = INT64_MAX;
     Gabion__Backup *later;
     char path[PATH_MAX];
@@ -385,14 +385,14 @@ static Gabion__ClusterMap *find_newer_map(const struct work *work)
     char *dir;
 
     note_backup(work, restore->backup, work->list);
-    while (newest == NULL &&
+    while (newest == nullptr &&
            (dir = backup_manifest_find_later(restore->backup, work->list,
-                                             before_ns, &later)) != NULL) {
+                                             before_ns, &later)) != nullptr) {
         if (offer(work, read_other_map(work, dir, later->shard[0]), &newest)) {
             note_backup(work, dir, later);
         }
         before_ns = later->taken_ns;
-        gabion__backup__free_unpacked(later, NULL);
+        gabion__backup__free_unpacked(later, nullptr);
         free(dir);
     }
     (void)snprintf(path, sizeof path, "%s/map", restore->data);
@@ -412,9 +412,9 @@ static Gabion__ClusterMap *find_newer_map(const struct work *work)
 static int make_map(struct work *work, struct meta_db *db)
 {
     int rc = read_map(db, &work->map);
-    Gabion__ClusterMap *newer = rc == 0 ? find_newer_map(work) : NULL;
+    Gabion__ClusterMap *newer = rc == 0 ? find_newer_map(work) : nullptr;
 
-    if (newer != NULL && newer->version > work->map->version) {
+    if (newer != nullptr && newer->version > work->map->version) {
         Gabion__ClusterMap *old = work->map;
 
         take_slots(newer, old);
@@ -422,7 +422,7 @@ static int make_map(struct work *work, struct meta_db *db)
         work->map = newer;
         newer = old;
     }
-    gabion__cluster_map__free_unpacked(newer, NULL);
+    gabion__cluster_map__free_unpacked(newer, nullptr);
     work->shards.map = work->map;
     if (rc == 0) {
         uint64_t latest = client_numbers_latest_session(work->map);
@@ -465,7 +465,7 @@ static int adapt(struct work *work,
     const Gabion__BackupShard *entry = work->list->shard[shard];
     const struct meta_shard_id id = { shard, entry->first_slot,
                                       entry->last_slot };
-    struct meta_db *db = NULL;
+    struct meta_db *db = nullptr;
     int rc = meta_db_open(path, work->restore->cluster, &id, &db, work->msg);
 
     if (rc == 0) {
@@ -492,8 +492,8 @@ static int copy_shard(struct work *work, uint32_t shard, uint64_t *ret_applied)
 {
     char *from = backup_manifest_shard_path(work->restore->backup, shard);
     char *to = backup_manifest_shard_path(work->dir, shard);
-    int rc =
-        from != NULL && to != NULL ? file_copy_database(from, to) : -ENOMEM;
+    int rc = from != nullptr && to != nullptr ? file_copy_database(from, to)
+                                              : -ENOMEM;
 
     if (rc == 0) {
         rc = check_copy(work, shard, to);
@@ -507,7 +507,7 @@ static int copy_shard(struct work *work, uint32_t shard, uint64_t *ret_applied)
     if (rc == 0) {
         rc = file_copy_sync(to);
     }
-    rc = fail(work, rc, from != NULL ? from : work->restore->backup);
+    rc = fail(work, rc, from != nullptr ? from : work->restore->backup);
     free(from);
     free(to);
     return rc;
@@ -546,8 +546,8 @@ static int add_replica(struct work *work,
 static int make_log(struct work *work, const uint64_t *applied)
 {
     char *path = metadata_log_path(work->new_meta);
-    struct raft_log *log = NULL;
-    int rc = path != NULL
+    struct raft_log *log = nullptr;
+    int rc = path != nullptr
                  ? raft_log_create(path, work->restore->cluster, work->msg)
                  : -ENOMEM;
 
@@ -564,7 +564,7 @@ static int make_log(struct work *work, const uint64_t *applied)
         rc = raft_log_commit(log);
     }
     raft_log_close(log);
-    rc = fail(work, rc, path != NULL ? path : work->new_meta);
+    rc = fail(work, rc, path != nullptr ? path : work->new_meta);
     free(path);
     return rc;
 }
@@ -653,8 +653,8 @@ int restore_run(const struct restore *restore,
     if (rc == 0) {
         *ret_taken_ns = work.list->taken_ns;
     }
-    gabion__backup__free_unpacked(work.list, NULL);
-    gabion__cluster_map__free_unpacked(work.map, NULL);
+    gabion__backup__free_unpacked(work.list, nullptr);
+    gabion__cluster_map__free_unpacked(work.map, nullptr);
     free(work.meta);
     free(work.dir);
     free(work.new_meta);

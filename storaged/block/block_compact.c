@@ -118,10 +118,10 @@ static bool awaits_erasure_locked(struct block_store *store,
 static struct segment *choose_locked(struct block_store *store, enum need need)
 {
     struct segment *segment = TAILQ_FIRST(&store->reclaim.to_compact);
-    struct segment *chosen = NULL;
+    struct segment *chosen = nullptr;
     uint64_t best = 0;
 
-    for (unsigned n = 0; segment != NULL && n < CHOICES_MAX;) {
+    for (unsigned n = 0; segment != nullptr && n < CHOICES_MAX;) {
         struct segment *next = TAILQ_NEXT(segment, reclaim_link);
         uint64_t gain = gain_of(store, segment, need);
 
@@ -244,7 +244,7 @@ static bool seal_wasteful(struct block_store *store, enum need need)
     LOCK_GUARD(&store->index_lock);
     last = segment_set_find(&store->set,
                             place_segment(segment_set_end_place(&store->set)));
-    if (need == NEED_ROUTINE || last == NULL || store->is_moving ||
+    if (need == NEED_ROUTINE || last == nullptr || store->is_moving ||
         !has_dead_locked(store, last) || awaits_erasure_locked(store, last)) {
         return false;
     }
@@ -272,10 +272,11 @@ static int begin_step(struct block_store *store, enum need need)
         return -EAGAIN;
     }
     segment = segment_set_find(&store->set, store->compacting);
-    if (segment == NULL || segment->n_live == 0 || segment->has_only_damaged) {
+    if (segment == nullptr || segment->n_live == 0 ||
+        segment->has_only_damaged) {
         segment = choose_locked(store, need);
     }
-    if (segment == NULL) {
+    if (segment == nullptr) {
         return -ENOENT;
     }
     store->compacting = segment->number;
@@ -312,7 +313,7 @@ static void mark_only_damaged(struct block_store *store)
 
     LOCK_GUARD(&store->index_lock);
     segment = segment_set_find(&store->set, store->compacting);
-    if (segment != NULL) {
+    if (segment != nullptr) {
         segment->has_only_damaged = true;
     }
 }
@@ -351,7 +352,7 @@ static int compact(struct block_store *store,
         return -EIO;
     }
     step = calloc(1, sizeof *step);
-    if (step == NULL) {
+    if (step == nullptr) {
         return -ENOMEM;
     }
     if (space_measure(&store->space, &usage) == 0 &&

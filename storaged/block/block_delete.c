@@ -25,20 +25,20 @@ static uint32_t encode(struct block_store *store,
 {
     uint32_t length = 0;
 
-    if (deletion->objects != NULL) {
+    if (deletion->objects != nullptr) {
         for (size_t i = 0; i < deletion->n; i++, length += OBJECT_ID_SIZE) {
             object_id_encode(&deletion->objects[i], ret_entries + length);
         }
         return length;
     }
-    assert(deletion->blocks != NULL || deletion->n == 0);
+    assert(deletion->blocks != nullptr || deletion->n == 0);
     LOCK_GUARD(&store->index_lock);
     for (size_t i = 0; i < deletion->n; i++) {
         uint64_t place = deletion->blocks[i].place;
         const struct segment *segment =
             segment_set_find(&store->set, place_segment(place));
 
-        if (segment != NULL) {
+        if (segment != nullptr) {
             const struct record_removal removal = { segment->salt, place };
 
             record_removal_encode(&removal, ret_entries + length);
@@ -55,13 +55,13 @@ static int append(struct block_store *store,
                   const struct deletion *deletion,
                   struct reservation *ret_reservation)
 {
-    struct record record = { .type = deletion->objects != NULL
+    struct record record = { .type = deletion->objects != nullptr
                                          ? RECORD_TOMBSTONE
                                          : RECORD_REMOVAL };
     uint8_t *entries = malloc(deletion->n * OBJECT_ID_SIZE);
     int rc = -ENOENT;
 
-    if (entries == NULL) {
+    if (entries == nullptr) {
         return -ENOMEM;
     }
     record.length = encode(store, deletion, entries);
@@ -89,7 +89,7 @@ static int remove_rows_locked(struct block_store *store,
     if (rc < 0) {
         return rc;
     }
-    assert(deletion->objects != NULL || deletion->blocks != NULL ||
+    assert(deletion->objects != nullptr || deletion->blocks != nullptr ||
            deletion->n == 0);
     tx.erases_first = is_full;
     for (size_t i = 0; i < deletion->n && rc == 0; i++) {
@@ -97,7 +97,7 @@ static int remove_rows_locked(struct block_store *store,
         uint64_t n = 0;
 
         rc =
-            deletion->objects != NULL
+            deletion->objects != nullptr
                 ? index_tx_remove_object(&tx, &deletion->objects[i], &n)
                 : index_tx_remove_place(&tx, deletion->blocks[i].place, &found);
         n_blocks += n + found;
@@ -208,7 +208,7 @@ int block_store_delete_objects(struct block_store *store,
         return end_turn(store, &turn, rc, *ret_n_blocks > 0);
     }
     disk_scheduler_end(&turn);
-    (void)poll(NULL, 0, (int)left_ms);
+    (void)poll(nullptr, 0, (int)left_ms);
     turn = disk_scheduler_begin(&store->scheduler, DISK_DELETE);
 
     /* A call that has found no blocks may repeat one that is still waiting. */

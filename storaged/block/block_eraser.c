@@ -56,7 +56,7 @@ static bool add_range_locked(struct block_store *store,
         }
         batch->files[batch->n_files++] =
             (struct segment){ .number = number,
-                              .salt = segment != NULL ? segment->salt : 0,
+                              .salt = segment != nullptr ? segment->salt : 0,
                               .fd = -1 };
     }
     batch->ranges[batch->n_ranges++] = *range;
@@ -121,7 +121,7 @@ static int erase_ranges(struct block_store *store, struct batch *batch)
     size_t n = 0;
     int rc;
 
-    erase_tracker_begin(&store->erase_tracker, NULL, 0);
+    erase_tracker_begin(&store->erase_tracker, nullptr, 0);
     do {
         file += file->number != place_segment(batch->ranges[n].place);
         rc = erase_range(store, file, &batch->ranges[n++]);
@@ -194,7 +194,7 @@ static bool has_empty(struct block_store *store)
     LOCK_GUARD(&store->index_lock);
     last = segment_set_find(&store->set,
                             place_segment(segment_set_end_place(&store->set)));
-    if (last != NULL && last->n_live == 0 && !store->is_moving &&
+    if (last != nullptr && last->n_live == 0 && !store->is_moving &&
         pending_count(&store->pending) == 0 &&
         segment_set_measure(&store->set, last) >= EMPTY_ACTIVE_MAX) {
         segment_set_seal(&store->set, last);
@@ -227,7 +227,7 @@ static int drop_empty(struct block_store *store,
         return rc;
     }
     for (struct segment *segment = TAILQ_FIRST(&store->reclaim.to_unlink);
-         segment != NULL && rc == 0 && *ret_n < STEP_SEGMENTS;
+         segment != nullptr && rc == 0 && *ret_n < STEP_SEGMENTS;
          segment = TAILQ_NEXT(segment, reclaim_link)) {
         if (segment->delta_live == 0 &&
             segment->covered == segment->completed) {

@@ -232,7 +232,7 @@ static int get_once(struct block_store *store,
         return rc;
     }
     ret_piece->buf = buf_new(ret_piece->length);
-    if (ret_piece->buf == NULL) {
+    if (ret_piece->buf == nullptr) {
         return -ENOMEM;
     }
     rc = read_piece(store, row, flags, ret_piece);
@@ -247,7 +247,7 @@ static int get_once(struct block_store *store,
     }
     if (rc < 0) {
         buf_unref(ret_piece->buf);
-        ret_piece->buf = NULL;
+        ret_piece->buf = nullptr;
     }
     return rc;
 }

@@ -179,7 +179,8 @@ int index_read_row(sqlite3_stmt *statement, struct index_row *ret_row)
     const uint8_t *bytes = sqlite3_column_blob(statement, 0);
     uint32_t piece[2];
 
-    if (bytes == NULL || sqlite3_column_bytes(statement, 0) != INDEX_KEY_SIZE) {
+    if (bytes == nullptr ||
+        sqlite3_column_bytes(statement, 0) != INDEX_KEY_SIZE) {
         return -EBADMSG;
     }
     object_id_decode(bytes, &ret_row->key.object);
@@ -218,7 +219,7 @@ int index_run_row(sqlite3_stmt *statement, struct index_row *ret_row)
 
 int index_connect(const char *path, int flags, sqlite3 **ret_db)
 {
-    sqlite3 *db = NULL;
+    sqlite3 *db = nullptr;
     int rc = sqlite3_open_v2(path, &db, flags | SQLITE_OPEN_NOMUTEX,
                              page_vfs_name(PAGE_VFS_PLAIN));
 
@@ -233,8 +234,8 @@ int index_connect(const char *path, int flags, sqlite3 **ret_db)
 
 static int query_number(sqlite3 *db, const char *text, int64_t *ret_number)
 {
-    sqlite3_stmt *statement = NULL;
-    int rc = sqlite3_prepare_v2(db, text, -1, &statement, NULL);
+    sqlite3_stmt *statement = nullptr;
+    int rc = sqlite3_prepare_v2(db, text, -1, &statement, nullptr);
 
     if (rc == SQLITE_OK) {
         rc = sqlite3_step(statement);
@@ -247,8 +248,8 @@ static int query_number(sqlite3 *db, const char *text, int64_t *ret_number)
 /* Run `check`, a pragma that returns "ok" on success. */
 static int run_check(sqlite3 *db, const char *check)
 {
-    sqlite3_stmt *statement = NULL;
-    int rc = sqlite3_prepare_v2(db, check, -1, &statement, NULL);
+    sqlite3_stmt *statement = nullptr;
+    int rc = sqlite3_prepare_v2(db, check, -1, &statement, nullptr);
     bool ok = false;
 
     if (rc == SQLITE_OK) {
@@ -257,7 +258,7 @@ static int run_check(sqlite3 *db, const char *check)
     if (rc == SQLITE_ROW) {
         const unsigned char *text = sqlite3_column_text(statement, 0);
 
-        ok = text != NULL && memcmp(text, "ok", 3) == 0;
+        ok = text != nullptr && memcmp(text, "ok", 3) == 0;
     }
     (void)sqlite3_finalize(statement);
     if (rc == SQLITE_ROW) {
@@ -295,8 +296,8 @@ static int check_content(struct block_index *index)
             rc = -EBADMSG;
         }
         return rc < 0 ? rc
-                      : index_error(
-                            sqlite3_exec(index->db, schema, NULL, NULL, NULL));
+                      : index_error(sqlite3_exec(index->db, schema, nullptr,
+                                                 nullptr, nullptr));
     }
     if (format != FORMAT) {
         return -EBADMSG;
@@ -320,7 +321,7 @@ static int prepare_all(struct block_index *index)
     for (int i = 0; i < INDEX_STATEMENTS; i++) {
         int rc = sqlite3_prepare_v3(index->db, statement_text[i], -1,
                                     SQLITE_PREPARE_PERSISTENT,
-                                    &index->statements[i], NULL);
+                                    &index->statements[i], nullptr);
         if (rc != SQLITE_OK) {
             return index_error(rc);
         }
@@ -343,8 +344,8 @@ static int open_writer(struct block_index *index)
         rc = index_error(page_vfs_format(index->db));
     }
     if (rc == 0) {
-        rc = error_of(index->db,
-                      sqlite3_exec(index->db, pragmas, NULL, NULL, NULL));
+        rc = error_of(index->db, sqlite3_exec(index->db, pragmas, nullptr,
+                                              nullptr, nullptr));
         rc = schema_classify(index->db, "", rc);
     }
     if (rc == 0) {
@@ -352,19 +353,19 @@ static int open_writer(struct block_index *index)
     }
     if (rc == 0) {
         rc = error_of(index->db, sqlite3_exec(index->db, final_size_schema,
-                                              NULL, NULL, NULL));
+                                              nullptr, nullptr, nullptr));
     }
     if (rc == 0) {
         rc = error_of(index->db,
-                      sqlite3_exec(index->db, "UPDATE state SET clean=0", NULL,
-                                   NULL, NULL));
+                      sqlite3_exec(index->db, "UPDATE state SET clean=0",
+                                   nullptr, nullptr, nullptr));
     }
     if (rc == 0) {
         rc = schema_check(index->db, FINAL_SIZE_TABLE);
     }
     if (rc == 0) {
-        rc = error_of(index->db,
-                      sqlite3_exec(index->db, dead_schema, NULL, NULL, NULL));
+        rc = error_of(index->db, sqlite3_exec(index->db, dead_schema, nullptr,
+                                              nullptr, nullptr));
     }
     if (rc == 0) {
         rc = schema_check(index->db, DEAD_TABLE);
@@ -376,7 +377,7 @@ static int open_writer(struct block_index *index)
 static int create_if_missing(const char *path)
 {
     return access(path, F_OK) != 0 && errno == ENOENT
-               ? meta_create(path, "block index", "", NULL)
+               ? meta_create(path, "block index", "", nullptr)
                : 0;
 }
 
@@ -387,19 +388,19 @@ int block_index_open(const char *path,
     struct block_index *index = calloc(1, sizeof *index);
     int rc = -ENOMEM;
 
-    if (index != NULL) {
-        (void)pthread_mutex_init(&index->lock, NULL);
+    if (index != nullptr) {
+        (void)pthread_mutex_init(&index->lock, nullptr);
         index->stamp_fd = -1;
         index->path = strdup(path);
-        rc = index->path != NULL ? create_if_missing(path) : -ENOMEM;
+        rc = index->path != nullptr ? create_if_missing(path) : -ENOMEM;
     }
     if (rc == 0) {
         rc = open_writer(index);
     }
     if (rc < 0) {
         errmsg_set(msg, "cannot open the block index %s: %s", path,
-                   rc != -ENOSPC && rc != -EBADMSG && index != NULL &&
-                           index->db != NULL
+                   rc != -ENOSPC && rc != -EBADMSG && index != nullptr &&
+                           index->db != nullptr
                        ? sqlite3_errmsg(index->db)
                        : err_text(rc));
         block_index_close(index, false);
@@ -411,13 +412,13 @@ int block_index_open(const char *path,
 
 void block_index_close(struct block_index *index, bool clean)
 {
-    if (index == NULL) {
+    if (index == nullptr) {
         return;
     }
     index_close_readers(index);
     if (clean) {
-        (void)sqlite3_exec(index->db, "UPDATE state SET clean=1", NULL, NULL,
-                           NULL);
+        (void)sqlite3_exec(index->db, "UPDATE state SET clean=1", nullptr,
+                           nullptr, nullptr);
     }
     for (int i = 0; i < INDEX_STATEMENTS; i++) {
         (void)sqlite3_finalize(index->statements[i]);
@@ -460,8 +461,8 @@ int block_index_begin_rebuild(struct block_index *index)
                                   "PRAGMA journal_mode=OFF;"
                                   "PRAGMA secure_delete=ON";
 
-    return error_of(index->db,
-                    sqlite3_exec(index->db, pragmas, NULL, NULL, NULL));
+    return error_of(
+        index->db, sqlite3_exec(index->db, pragmas, nullptr, nullptr, nullptr));
 }
 
 int block_index_end_rebuild(struct block_index *index)
@@ -469,8 +470,8 @@ int block_index_end_rebuild(struct block_index *index)
     static const char pragmas[] = "PRAGMA secure_delete=OFF;"
                                   "PRAGMA journal_mode=WAL;"
                                   "PRAGMA user_version=2";
-    int rc =
-        error_of(index->db, sqlite3_exec(index->db, pragmas, NULL, NULL, NULL));
+    int rc = error_of(
+        index->db, sqlite3_exec(index->db, pragmas, nullptr, nullptr, nullptr));
 
     return rc != 0 ? rc : block_index_sync(index);
 }
@@ -536,7 +537,7 @@ int block_index_remove_object(struct block_index *index,
     struct block_key from = { .object = *object };
     struct block_key end = { *object, UINT32_MAX, UINT32_MAX };
     sqlite3_stmt *statement = index->statements[INDEX_REMOVE_OBJECT];
-    struct index_row *rows = NULL;
+    struct index_row *rows = nullptr;
     size_t n = 0;
     int step;
     int rc;
@@ -679,7 +680,7 @@ int block_index_segments(struct block_index *index,
                          size_t *ret_n)
 {
     sqlite3_stmt *statement = index->statements[INDEX_SEGMENTS];
-    struct index_segment *list = NULL;
+    struct index_segment *list = nullptr;
     size_t n = 0;
     int step;
     int rc = 0;
@@ -713,7 +714,8 @@ int block_index_segments(struct block_index *index,
 
 static int checkpoint(struct block_index *index, int mode)
 {
-    int rc = sqlite3_wal_checkpoint_v2(index->db, NULL, mode, NULL, NULL);
+    int rc =
+        sqlite3_wal_checkpoint_v2(index->db, nullptr, mode, nullptr, nullptr);
 
     return (rc & 0xff) == SQLITE_BUSY ? -EAGAIN : index_error(rc);
 }

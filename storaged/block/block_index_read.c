@@ -47,7 +47,7 @@ static void reader_free(struct index_reader *reader)
 
 void index_close_readers(struct block_index *index)
 {
-    while (index->idle != NULL) {
+    while (index->idle != nullptr) {
         struct index_reader *reader = index->idle;
 
         index->idle = reader->next;
@@ -59,8 +59,9 @@ static int prepare(const struct index_reader *reader,
                    const char *text,
                    sqlite3_stmt **ret_statement)
 {
-    return index_error(sqlite3_prepare_v3(
-        reader->db, text, -1, SQLITE_PREPARE_PERSISTENT, ret_statement, NULL));
+    return index_error(sqlite3_prepare_v3(reader->db, text, -1,
+                                          SQLITE_PREPARE_PERSISTENT,
+                                          ret_statement, nullptr));
 }
 
 static int reader_new(const char *path, struct index_reader **ret_reader)
@@ -68,13 +69,13 @@ static int reader_new(const char *path, struct index_reader **ret_reader)
     struct index_reader *reader = calloc(1, sizeof *reader);
     int rc;
 
-    if (reader == NULL) {
+    if (reader == nullptr) {
         return -ENOMEM;
     }
     rc = index_connect(path, SQLITE_OPEN_READONLY, &reader->db);
     if (rc == 0) {
         rc = index_error(sqlite3_exec(reader->db, "PRAGMA cache_size=-4096",
-                                      NULL, NULL, NULL));
+                                      nullptr, nullptr, nullptr));
     }
     if (rc == 0) {
         rc = prepare(reader, lookup_text, &reader->lookup);
@@ -97,11 +98,11 @@ static int take_reader(struct block_index *index,
 
     (void)pthread_mutex_lock(&index->lock);
     reader = index->idle;
-    if (reader != NULL) {
+    if (reader != nullptr) {
         index->idle = reader->next;
     }
     (void)pthread_mutex_unlock(&index->lock);
-    if (reader == NULL) {
+    if (reader == nullptr) {
         return reader_new(index->path, ret_reader);
     }
     *ret_reader = reader;
@@ -172,7 +173,7 @@ int block_index_list(struct block_index *index,
     if (rc < 0) {
         return rc;
     }
-    if (after != NULL) {
+    if (after != nullptr) {
         index_bind_key(reader->lists[LIST_BY_KEY], 1, after);
     } else {
         (void)sqlite3_bind_zeroblob(reader->lists[LIST_BY_KEY], 1, 0);

@@ -122,7 +122,7 @@ static int reserve(struct block_store *store,
 
     for (;;) {
         int rc = segment_set_reserve(
-            &store->set, may_have_run ? &record->key.object : NULL,
+            &store->set, may_have_run ? &record->key.object : nullptr,
             payload->stream, record_size(record->length), kind == PUT_DIRECT,
             ret_reservation);
 
@@ -264,7 +264,7 @@ static int put(struct block_store *store,
                const struct block_payload *payload,
                enum put_kind kind)
 {
-    struct reservation reservation = { .segment = NULL };
+    struct reservation reservation = { .segment = nullptr };
     struct index_row row;
     bool is_new;
     size_t n_rows;
@@ -281,8 +281,8 @@ static int put(struct block_store *store,
         return rc;
     }
     rc = put_claimed(store, payload, kind, &row, &reservation);
-    is_new = rc == 0 && reservation.segment != NULL;
-    n_rows = pending_release(&store->pending, key, is_new ? &row : NULL);
+    is_new = rc == 0 && reservation.segment != nullptr;
+    n_rows = pending_release(&store->pending, key, is_new ? &row : nullptr);
     if (is_new) {
         bool needs_writeback =
             segment_set_complete(&store->set, &reservation, true);

@@ -38,7 +38,7 @@ bool block_span_is_cached(struct block_store *store,
         0) {
         return false;
     }
-    map = mmap(NULL, size, PROT_NONE, MAP_SHARED, segment->fd, (off_t)from);
+    map = mmap(nullptr, size, PROT_NONE, MAP_SHARED, segment->fd, (off_t)from);
     segment_set_release(&store->set, segment);
     if (map == MAP_FAILED) {
         return false;
@@ -70,16 +70,16 @@ static int read_records(struct block_store *store,
     uint32_t first = place_offset(span->rows[0].place);
     uint32_t from = first & ~(DIRECT_ALIGN - 1);
     uint32_t size = end_of(&span->rows[span->n_rows - 1]) - from;
-    struct iovec iov = { NULL, direct_align(size) };
+    struct iovec iov = { nullptr, direct_align(size) };
     ssize_t n;
 
     assert(iov.iov_len <= DIRECT_BUF_SIZE);
     span->buf = direct_buf_new();
-    span->is_pooled = span->buf != NULL;
+    span->is_pooled = span->buf != nullptr;
     if (!span->is_pooled) {
         span->buf = buf_new(iov.iov_len);
     }
-    if (span->buf == NULL) {
+    if (span->buf == nullptr) {
         return -ENOMEM;
     }
     iov.iov_base = span->buf->data;
@@ -104,7 +104,7 @@ static int verify(const struct block_span *span, bool has_raced)
     int rc = 0;
 
     for (size_t i = 0; i < span->n_rows && rc == 0; i++) {
-        struct block_piece piece = { .buf = NULL };
+        struct block_piece piece = { .buf = nullptr };
 
         rc = block_span_get(span, &span->rows[i], 0, UINT32_MAX, &piece);
         if (rc == 0 &&
@@ -146,7 +146,7 @@ int block_span_read(struct block_store *store,
     }
     if (rc != 0) {
         buf_unref(ret_span->buf);
-        ret_span->buf = NULL;
+        ret_span->buf = nullptr;
     }
     return rc;
 }

@@ -93,19 +93,19 @@ static void init_parts(struct block_store *store,
     uint32_t size =
         options->segment_size > 0 ? options->segment_size : SEGMENT_SIZE_MAX;
 
-    store->disk = options->disk != NULL ? options->disk : disk_system();
+    store->disk = options->disk != nullptr ? options->disk : disk_system();
     segment_set_init(&store->set, segments_fd, size, store->disk);
     direct_io_init(&store->direct, segments_fd);
     reclaim_queue_init(&store->reclaim);
     pending_init(&store->pending);
     erase_tracker_init(&store->erase_tracker);
-    (void)pthread_mutex_init(&store->deleted.lock, NULL);
+    (void)pthread_mutex_init(&store->deleted.lock, nullptr);
     disk_scheduler_init(&store->scheduler, clock_mono_ns);
     group_sync_init(&store->sync, sync_segments, store);
-    (void)pthread_rwlock_init(&store->placement_lock, NULL);
-    (void)pthread_mutex_init(&store->index_lock, NULL);
-    (void)pthread_mutex_init(&store->totals_lock, NULL);
-    (void)pthread_mutex_init(&store->eraser.lock, NULL);
+    (void)pthread_rwlock_init(&store->placement_lock, nullptr);
+    (void)pthread_mutex_init(&store->index_lock, nullptr);
+    (void)pthread_mutex_init(&store->totals_lock, nullptr);
+    (void)pthread_mutex_init(&store->eraser.lock, nullptr);
 }
 
 static void close_parts(struct block_store *store)
@@ -152,7 +152,7 @@ static int open_directories(struct block_store *store,
     }
     init_parts(store, options, segments_fd);
     rc = space_init(&store->space, store->dir_fd, options->reserve);
-    (void)pthread_mutex_init(&store->aside.lock, NULL);
+    (void)pthread_mutex_init(&store->aside.lock, nullptr);
     store->space.aside = &store->aside;
     if (rc == 0) {
         rc = row_cache_init(&store->rows, ROW_CACHE_SLOTS);
@@ -178,7 +178,7 @@ static int open_matching_index(struct block_store *store,
         errmsg_set(msg, "cannot stamp the block index %s: %s",
                    store->index_path, err_text(rc));
         block_index_close(store->index, false);
-        store->index = NULL;
+        store->index = nullptr;
     }
     return rc;
 }
@@ -258,7 +258,7 @@ static int open_index(struct block_store *store, struct errmsg *msg)
     rc = recover(store, is_new, msg);
     if (rc < 0 && store->index_broken) {
         block_index_close(store->index, false);
-        store->index = NULL;
+        store->index = nullptr;
         store->index_broken = false;
         store->failure = 0;
         rc = open_new_index(store, msg);
@@ -286,14 +286,14 @@ static int store_new(const struct block_store_options *options,
     struct block_store *store = calloc(1, sizeof *store);
     int rc = -ENOMEM;
 
-    if (store != NULL) {
+    if (store != nullptr) {
         store->dir_fd = -1;
-        store->is_index_apart = options->index != NULL;
+        store->is_index_apart = options->index != nullptr;
         if ((store->is_index_apart
                  ? asprintf(&store->index_path, "%s", options->index)
                  : asprintf(&store->index_path, "%s/index.db", options->dir)) <
             0) {
-            store->index_path = NULL;
+            store->index_path = nullptr;
         } else {
             store->instance = random_id();
             rc = open_directories(store, options);
@@ -302,7 +302,7 @@ static int store_new(const struct block_store_options *options,
     if (rc < 0) {
         errmsg_set(msg, "cannot open the block store in %s: %s", options->dir,
                    err_text(rc));
-        if (store != NULL) {
+        if (store != nullptr) {
             store_free(store);
         }
         return rc;
@@ -378,7 +378,7 @@ void block_store_close(struct block_store *store)
     bool has_grown;
     bool clean;
 
-    if (store == NULL) {
+    if (store == nullptr) {
         return;
     }
     worker_stop(&store->flusher.worker);
@@ -458,7 +458,7 @@ static int list_range(struct block_store *store,
     size_t n = 0;
     int rc;
 
-    if (rows == NULL) {
+    if (rows == nullptr) {
         return -ENOMEM;
     }
     rc = index_tx_flush(store);

@@ -33,13 +33,13 @@ static void release(struct buf *buf, void *context)
     LOCK_GUARD(&arena.lock);
     arena.used &= ~(UINT64_C(1) << (buf->data - arena.first) / DIRECT_BUF_SIZE);
     arena.released_ms = clock_mono_ms();
-    buf->data = NULL;
+    buf->data = nullptr;
 }
 
 static void map_locked(void)
 {
     uint8_t *map =
-        mmap(NULL, ARENA_SIZE + HUGE_PAGE_SIZE, PROT_READ | PROT_WRITE,
+        mmap(nullptr, ARENA_SIZE + HUGE_PAGE_SIZE, PROT_READ | PROT_WRITE,
              /* cppcheck-suppress invalidFunctionArg */
              MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
 
@@ -56,14 +56,14 @@ struct buf *direct_buf_new(void)
     size_t at;
 
     LOCK_GUARD(&arena.lock);
-    if (arena.map == NULL) {
+    if (arena.map == nullptr) {
         map_locked();
     }
-    buf = arena.map != NULL && (arena.used | arena.excluded) != UINT64_MAX
+    buf = arena.map != nullptr && (arena.used | arena.excluded) != UINT64_MAX
               ? malloc(sizeof *buf)
-              : NULL;
-    if (buf == NULL) {
-        return NULL;
+              : nullptr;
+    if (buf == nullptr) {
+        return nullptr;
     }
     at = (size_t)__builtin_ctzll(~arena.used);
     arena.used |= UINT64_C(1) << at;
@@ -77,9 +77,9 @@ struct buf *direct_buf_new(void)
 void direct_buf_trim(void)
 {
     LOCK_GUARD(&arena.lock);
-    if (arena.map != NULL && arena.used == 0 &&
+    if (arena.map != nullptr && arena.used == 0 &&
         clock_mono_ms() - arena.released_ms >= IDLE_MS) {
         (void)munmap(arena.map, ARENA_SIZE + HUGE_PAGE_SIZE);
-        arena.map = NULL;
+        arena.map = nullptr;
     }
 }

@@ -137,7 +137,7 @@ int direct_io_write(struct block_store *store,
 {
     struct record_place place = { segment->salt, offset };
     struct buf *buf = direct_buf_new();
-    int fd = buf != NULL ? open_direct(store, segment) : -1;
+    int fd = buf != nullptr ? open_direct(store, segment) : -1;
     int rc = -EINVAL;
 
     assert(offset % DIRECT_ALIGN == 0);

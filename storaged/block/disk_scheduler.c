@@ -25,7 +25,7 @@ void disk_scheduler_init(struct disk_scheduler *scheduler,
                          int64_t (*clock_ns)(void))
 {
     *scheduler = (struct disk_scheduler){ .clock_ns = clock_ns };
-    (void)pthread_mutex_init(&scheduler->lock, NULL);
+    (void)pthread_mutex_init(&scheduler->lock, nullptr);
 }
 
 void disk_scheduler_close(struct disk_scheduler *scheduler)
@@ -87,7 +87,7 @@ struct disk_turn disk_scheduler_wait(struct disk_scheduler *scheduler,
     int64_t delay_ms = disk_scheduler_delay_ms(scheduler, kind);
 
     if (delay_ms > 0) {
-        (void)poll(NULL, 0, (int)delay_ms);
+        (void)poll(nullptr, 0, (int)delay_ms);
     }
     return disk_scheduler_begin(scheduler, kind);
 }

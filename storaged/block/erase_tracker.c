@@ -7,8 +7,8 @@
 
 void erase_tracker_init(struct erase_tracker *erase_tracker)
 {
-    *erase_tracker = (struct erase_tracker){ .rows = NULL };
-    (void)pthread_mutex_init(&erase_tracker->lock, NULL);
+    *erase_tracker = (struct erase_tracker){ .rows = nullptr };
+    (void)pthread_mutex_init(&erase_tracker->lock, nullptr);
 }
 
 void erase_tracker_close(struct erase_tracker *erase_tracker)
@@ -38,7 +38,7 @@ bool erase_tracker_contains(struct erase_tracker *erase_tracker, uint64_t place)
 {
     LOCK_GUARD(&erase_tracker->lock);
     return SEARCH(erase_tracker->rows, erase_tracker->n_rows,
-                  index_row_by_place, .place = place) != NULL;
+                  index_row_by_place, .place = place) != nullptr;
 }
 
 uint64_t erase_tracker_generation(const struct erase_tracker *erase_tracker)

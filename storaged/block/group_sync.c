@@ -9,8 +9,8 @@ void group_sync_init(struct group_sync *group,
                      void *context)
 {
     *group = (struct group_sync){ .run = run, .context = context };
-    (void)pthread_mutex_init(&group->lock, NULL);
-    (void)pthread_cond_init(&group->ended, NULL);
+    (void)pthread_mutex_init(&group->lock, nullptr);
+    (void)pthread_cond_init(&group->ended, nullptr);
 }
 
 void group_sync_close(struct group_sync *group)

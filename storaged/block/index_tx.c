@@ -13,8 +13,8 @@
 
 static void tx_release(struct index_tx *tx)
 {
-    for (struct segment *segment = STAILQ_FIRST(&tx->segments); segment != NULL;
-         segment = STAILQ_NEXT(segment, tx_link)) {
+    for (struct segment *segment = STAILQ_FIRST(&tx->segments);
+         segment != nullptr; segment = STAILQ_NEXT(segment, tx_link)) {
         segment->delta_live = 0;
         segment->delta_bytes = 0;
         segment->is_in_tx = false;
@@ -33,7 +33,7 @@ static void tx_abort(struct index_tx *tx)
 static void exclude_moving(struct index_tx *tx)
 {
     for (struct segment *segment = STAILQ_FIRST(&tx->segments);
-         segment != NULL && tx->store->is_moving;
+         segment != nullptr && tx->store->is_moving;
          segment = STAILQ_NEXT(segment, tx_link)) {
         segment->stable = 0;
     }
@@ -76,7 +76,7 @@ static void count_row(struct index_tx *tx,
     struct segment *segment =
         segment_set_find(&tx->store->set, place_segment(row->place));
 
-    if (segment == NULL) {
+    if (segment == nullptr) {
         return;
     }
     if (!segment->is_in_tx) {
@@ -135,7 +135,7 @@ int index_tx_remove_object(struct index_tx *tx,
                            const struct object_id *object,
                            uint64_t *ret_n_blocks)
 {
-    struct index_row *rows = NULL;
+    struct index_row *rows = nullptr;
     size_t n = 0;
     int rc = block_store_index_result(
         tx->store,
@@ -158,7 +158,7 @@ int index_tx_remove_place(struct index_tx *tx, uint64_t place, bool *ret_found)
     if (rc == 0 && row.place != 0) {
         rc = queue_erase(tx, &row);
     }
-    if (ret_found != NULL) {
+    if (ret_found != nullptr) {
         *ret_found = row.place != 0;
     }
     return rc;
@@ -231,7 +231,7 @@ static int erase_now(struct index_tx *tx)
     struct index_row *rows = calloc(tx->n_dead, sizeof *rows);
     int rc = 0;
 
-    if (rows == NULL) {
+    if (rows == nullptr) {
         return -ENOMEM;
     }
     memcpy(rows, tx->dead, tx->n_dead * sizeof *rows);
@@ -315,7 +315,8 @@ static int write_segments(struct index_tx *tx)
     int rc = 0;
 
     for (const struct segment *segment = STAILQ_FIRST(&tx->segments);
-         segment != NULL && rc == 0; segment = STAILQ_NEXT(segment, tx_link)) {
+         segment != nullptr && rc == 0;
+         segment = STAILQ_NEXT(segment, tx_link)) {
         struct index_segment row = row_of(segment);
 
         if (segment->delta_live != 0 || segment->delta_bytes != 0 ||
@@ -334,7 +335,7 @@ static void apply_totals(struct index_tx *tx)
 
     LOCK_GUARD(&store->totals_lock);
     for (const struct segment *segment = STAILQ_FIRST(&tx->segments);
-         segment != NULL; segment = STAILQ_NEXT(segment, tx_link)) {
+         segment != nullptr; segment = STAILQ_NEXT(segment, tx_link)) {
         struct index_segment row = row_of(segment);
 
         store->n_blocks += row.n_live - segment->n_live;
@@ -373,8 +374,8 @@ static void apply_segments(struct index_tx *tx)
 {
     bool is_behind = false;
 
-    for (struct segment *segment = STAILQ_FIRST(&tx->segments); segment != NULL;
-         segment = STAILQ_NEXT(segment, tx_link)) {
+    for (struct segment *segment = STAILQ_FIRST(&tx->segments);
+         segment != nullptr; segment = STAILQ_NEXT(segment, tx_link)) {
         apply_segment(tx->store, segment);
         is_behind |=
             segment->covered < segment->completed && !segment->unreadable;

@@ -26,7 +26,7 @@
 
 static void forget(struct object_runs *runs, struct object_run *run)
 {
-    assert(run->segment == NULL);
+    assert(run->segment == nullptr);
     if (run->had_run) {
         runs->is_uniform = runs->last_size == run->n_bytes;
         runs->last_size = run->n_bytes;
@@ -38,7 +38,7 @@ struct object_run *object_runs_get(struct object_runs *runs,
                                    const struct object_id *object,
                                    uint32_t size)
 {
-    struct object_run *oldest = NULL;
+    struct object_run *oldest = nullptr;
 
     for (size_t i = 0; i < OBJECT_RUNS_MAX; i++) {
         struct object_run *run = &runs->entries[i];
@@ -46,13 +46,13 @@ struct object_run *object_runs_get(struct object_runs *runs,
         if (run->n_bytes > 0 && object_id_compare(&run->object, object) == 0) {
             return run;
         }
-        if (run->segment == NULL &&
-            (oldest == NULL || run->used_ms < oldest->used_ms)) {
+        if (run->segment == nullptr &&
+            (oldest == nullptr || run->used_ms < oldest->used_ms)) {
             oldest = run;
         }
     }
-    if (oldest == NULL || size < RECORD_SIZE_MIN) {
-        return NULL;
+    if (oldest == nullptr || size < RECORD_SIZE_MIN) {
+        return nullptr;
     }
     forget(runs, oldest);
     oldest->object = *object;
@@ -110,7 +110,7 @@ void object_runs_forget_idle(struct object_runs *runs, int64_t now_ms)
     for (size_t i = 0; i < OBJECT_RUNS_MAX; i++) {
         struct object_run *run = &runs->entries[i];
 
-        if (run->segment == NULL && now_ms - run->used_ms >= IDLE_MS) {
+        if (run->segment == nullptr && now_ms - run->used_ms >= IDLE_MS) {
             forget(runs, run);
         }
     }

@@ -18,8 +18,8 @@ struct entry {
 void pending_init(struct pending *pending)
 {
     *pending = (struct pending){ .n_rows = 0 };
-    (void)pthread_mutex_init(&pending->lock, NULL);
-    (void)pthread_cond_init(&pending->released, NULL);
+    (void)pthread_mutex_init(&pending->lock, nullptr);
+    (void)pthread_cond_init(&pending->released, nullptr);
 }
 
 void pending_close(struct pending *pending)
@@ -42,7 +42,7 @@ static struct entry *find_locked(struct pending *pending,
             return entry;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 int pending_claim(struct pending *pending,
@@ -54,19 +54,19 @@ int pending_claim(struct pending *pending,
 
     LOCK_GUARD(&pending->lock);
     entry = find_locked(pending, key);
-    while (entry != NULL && entry->claimed) {
+    while (entry != nullptr && entry->claimed) {
         (void)pthread_cond_wait(&pending->released, &pending->lock);
         entry = find_locked(pending, key);
     }
-    if (entry == NULL) {
+    if (entry == nullptr) {
         entry = calloc(1, sizeof *entry);
-        if (entry != NULL) {
+        if (entry != nullptr) {
             entry->row.key = *key;
             hash_table_insert(&pending->entries, &entry->link,
                               index_key_hash(key));
         }
     }
-    if (entry == NULL) {
+    if (entry == nullptr) {
         rc = -ENOMEM;
     } else {
         entry->claimed = true;
@@ -92,8 +92,8 @@ size_t pending_release(struct pending *pending,
 
     LOCK_GUARD(&pending->lock);
     entry = find_locked(pending, key);
-    assert(entry != NULL && entry->claimed);
-    if (row != NULL) {
+    assert(entry != nullptr && entry->claimed);
+    if (row != nullptr) {
         pending->n_rows += entry->row.place == 0;
         entry->row = *row;
     }
@@ -113,7 +113,7 @@ int pending_find(struct pending *pending,
 
     LOCK_GUARD(&pending->lock);
     entry = find_locked(pending, key);
-    if (entry != NULL && entry->row.place != 0) {
+    if (entry != nullptr && entry->row.place != 0) {
         *ret_row = entry->row;
         rc = 0;
     }
@@ -132,7 +132,7 @@ void pending_mark_indexed(struct pending *pending, const struct block_key *key)
 
     LOCK_GUARD(&pending->lock);
     entry = find_locked(pending, key);
-    assert(entry != NULL && entry->claimed);
+    assert(entry != nullptr && entry->claimed);
     entry->is_indexed = true;
 }
 
@@ -153,25 +153,25 @@ int pending_rows(struct pending *pending,
                  struct index_row **ret_rows,
                  size_t *ret_n)
 {
-    struct index_row *rows = NULL;
+    struct index_row *rows = nullptr;
     size_t n = 0;
     int rc = 0;
 
     (void)pthread_mutex_lock(&pending->lock);
     if (pending->n_rows > 0) {
         rows = calloc(pending->n_rows, sizeof *rows);
-        rc = rows != NULL ? 0 : -ENOMEM;
+        rc = rows != nullptr ? 0 : -ENOMEM;
     }
     HASH_TABLE_FOR_EACH (link, &pending->entries) {
         const struct entry *entry = HASH_ENTRY(link, struct entry, link);
 
-        if (rows != NULL && entry->row.place != 0) {
+        if (rows != nullptr && entry->row.place != 0) {
             rows[n++] = entry->row;
         }
     }
-    assert(rows == NULL || n == pending->n_rows);
+    assert(rows == nullptr || n == pending->n_rows);
     (void)pthread_mutex_unlock(&pending->lock);
-    if (rows != NULL) {
+    if (rows != nullptr) {
         SORT(rows, n, index_row_by_place);
     }
     *ret_rows = rows;
@@ -187,7 +187,7 @@ void pending_drop(struct pending *pending,
     for (size_t i = 0; i < n_rows; i++) {
         struct entry *entry = find_locked(pending, &rows[i].key);
 
-        if (entry != NULL && entry->row.place == rows[i].place) {
+        if (entry != nullptr && entry->row.place == rows[i].place) {
             entry->row.place = 0;
             pending->n_rows--;
             free_if_idle_locked(pending, entry);

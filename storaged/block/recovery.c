@@ -55,7 +55,7 @@ struct scan {
 
 int recovery_find_segments(struct block_store *store, struct errmsg *msg)
 {
-    struct segment_file *list = NULL;
+    struct segment_file *list = nullptr;
     size_t n = 0;
     int rc = segment_list(store->set.dir_fd, false, &list, &n);
 
@@ -106,7 +106,7 @@ static int match_segment(struct recovery *recovery,
         segment_set_find(&recovery->store->set, known->number);
     int rc;
 
-    if (segment != NULL && segment->salt == known->salt) {
+    if (segment != nullptr && segment->salt == known->salt) {
         segment->covered = known->covered;
         segment->n_live = known->n_live;
         segment->live_bytes = known->live_bytes;
@@ -137,7 +137,7 @@ static int match_segment(struct recovery *recovery,
 
 static int match_segments(struct recovery *recovery)
 {
-    struct index_segment *list = NULL;
+    struct index_segment *list = nullptr;
     size_t n = 0;
     int rc = block_store_index_result(
         recovery->store,
@@ -171,7 +171,7 @@ static int push_removed(struct recovery *recovery, const uint8_t *entry)
     record_removal_decode(entry, &removal);
     segment =
         segment_set_find(&recovery->store->set, place_segment(removal.place));
-    if (segment == NULL || segment->salt != removal.salt) {
+    if (segment == nullptr || segment->salt != removal.salt) {
         return 0;
     }
     if (ARRAY_GROW(&recovery->removed, recovery->n_removed) < 0) {
@@ -226,7 +226,7 @@ static int read_deletions(struct scan *scan,
     ssize_t n;
     int rc = 0;
 
-    if (entries == NULL) {
+    if (entries == nullptr) {
         return -ENOMEM;
     }
     n = segment_read(&scan->watch.disk, scan->segment,
@@ -654,7 +654,7 @@ static int check_segment(struct recovery *recovery, struct segment *segment)
         return 0;
     }
     rc = recover_segment(recovery, segment,
-                         STAILQ_NEXT(segment, tx_link) == NULL);
+                         STAILQ_NEXT(segment, tx_link) == nullptr);
     return rc == 0 ? check_truncated(recovery, segment) : rc;
 }
 
@@ -668,7 +668,7 @@ static int recover_all(struct recovery *recovery)
 
     tx->store->n_blocks = 0;
     tx->store->block_bytes = 0;
-    for (segment = STAILQ_FIRST(&tx->segments); segment != NULL;
+    for (segment = STAILQ_FIRST(&tx->segments); segment != nullptr;
          segment = STAILQ_NEXT(segment, tx_link)) {
         segment->covered = 0;
         segment->final_size = 0;
@@ -676,7 +676,7 @@ static int recover_all(struct recovery *recovery)
         segment->live_bytes = 0;
     }
     rc = match_segments(recovery);
-    for (segment = STAILQ_FIRST(&tx->segments); segment != NULL && rc == 0;
+    for (segment = STAILQ_FIRST(&tx->segments); segment != nullptr && rc == 0;
          segment = STAILQ_NEXT(segment, tx_link)) {
         rc = check_segment(recovery, segment);
     }
@@ -686,7 +686,7 @@ static int recover_all(struct recovery *recovery)
         rc = index_tx_remove_object(tx, &recovery->deleted[i], &n_blocks);
     }
     for (size_t i = 0; i < recovery->n_removed && rc == 0; i++) {
-        rc = index_tx_remove_place(tx, recovery->removed[i], NULL);
+        rc = index_tx_remove_place(tx, recovery->removed[i], nullptr);
     }
     if (rc == 0 && (tx->store->is_index_apart || recovery->is_new)) {
         rc = check_recent(recovery);

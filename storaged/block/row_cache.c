@@ -19,9 +19,9 @@ int row_cache_init(struct row_cache *cache, uint32_t n_slots)
     cache->n_slots = n_slots;
     cache->slots = calloc(n_slots, sizeof *cache->slots);
     for (size_t i = 0; i < ROW_CACHE_LOCKS; i++) {
-        (void)pthread_mutex_init(&cache->locks[i], NULL);
+        (void)pthread_mutex_init(&cache->locks[i], nullptr);
     }
-    return cache->slots != NULL ? 0 : -ENOMEM;
+    return cache->slots != nullptr ? 0 : -ENOMEM;
 }
 
 void row_cache_close(struct row_cache *cache)

@@ -76,7 +76,7 @@ static void open_run_locked(struct segment_set *set,
     uint32_t end = MIN(direct_align(from + wanted) + PADDING_SIZE,
                        set->size_max & ~(DIRECT_ALIGN - 1));
 
-    assert(run->segment == NULL && !set->is_trimming);
+    assert(run->segment == nullptr && !set->is_trimming);
     /* The start of a segment is no sign of another writer. */
     if (wanted == size || from == 0 || end < from + 2 * size) {
         return;
@@ -109,7 +109,7 @@ static void close_run_locked(struct segment_set *set, struct object_run *run)
     segment_set_mark_dirty_locked(set, segment);
     segment->n_runs--;
     segment->n_users--;
-    run->segment = NULL;
+    run->segment = nullptr;
 }
 
 /* XFS allocates space beyond the end of a growing file, and keeps the part that
@@ -137,10 +137,10 @@ bool segment_set_close_runs(struct segment_set *set, bool only_expired)
         struct segment *segment = run->segment;
         struct object_run closed;
 
-        if (segment == NULL ||
+        if (segment == nullptr ||
             (only_expired && !object_run_has_expired(run, now_ms) &&
              !is_old_locked(set, segment))) {
-            has_more |= segment != NULL;
+            has_more |= segment != nullptr;
             continue;
         }
         segment->n_users++;
@@ -187,8 +187,8 @@ static int place_locked(struct segment_set *set,
     bool is_first = false;
     bool is_last;
 
-    assert(reservation->segment == NULL);
-    if (run != NULL && run->segment != NULL) {
+    assert(reservation->segment == nullptr);
+    if (run != nullptr && run->segment != nullptr) {
         /* Writing a page again would cost the running sync one more seek. */
         uint32_t next = run->is_flushed ? direct_align(run->next) : run->next;
 
@@ -198,19 +198,19 @@ static int place_locked(struct segment_set *set,
             run->next = next;
         }
     }
-    if (run == NULL || run->segment == NULL) {
+    if (run == nullptr || run->segment == nullptr) {
         int rc = segment_set_prepare_locked(
             set, reservation->is_direct ? size + DIRECT_ALIGN : size);
 
         if (rc != 0) {
             return rc;
         }
-        if (run != NULL) {
+        if (run != nullptr) {
             open_run_locked(set, run, size);
             is_first = true;
         }
     }
-    if (run == NULL || run->segment == NULL) {
+    if (run == nullptr || run->segment == nullptr) {
         reservation->segment = set->active;
         advance(reservation, &set->active->tail, &set->active->writeback_end,
                 false);
@@ -245,7 +245,7 @@ static struct object_run *use_run_locked(struct segment_set *set,
         object.serial = stream;
     }
     run = object_runs_get(&set->runs, &object, size);
-    if (run != NULL) {
+    if (run != nullptr) {
         run->is_streamed = stream != 0;
         run->used_ms = clock_mono_ms();
     }
@@ -268,8 +268,8 @@ int segment_set_reserve(struct segment_set *set,
         (struct reservation){ .size = size, .is_direct = is_direct };
     LOCK_GUARD(&set->lock);
     do {
-        run =
-            object != NULL ? use_run_locked(set, *object, stream, size) : NULL;
+        run = object != nullptr ? use_run_locked(set, *object, stream, size)
+                                : nullptr;
         rc = place_locked(set, run, ret_reservation);
     } while (rc == -EAGAIN);
     if (rc != 0) {
@@ -278,7 +278,7 @@ int segment_set_reserve(struct segment_set *set,
     assert(ret_reservation->offset + size <= set->size_max);
     ret_reservation->segment->n_users++;
     TAILQ_INSERT_TAIL(&set->reservations, ret_reservation, link);
-    if (run != NULL) {
+    if (run != nullptr) {
         run->n_records++;
         run->n_bytes += size;
         run->end_place = place_make(ret_reservation->segment,
@@ -356,7 +356,7 @@ uint32_t segment_set_completed_locked(const struct segment_set *set,
     uint32_t first = UINT32_MAX;
 
     for (const struct reservation *r = TAILQ_FIRST(&set->reservations);
-         r != NULL; r = TAILQ_NEXT(r, link)) {
+         r != nullptr; r = TAILQ_NEXT(r, link)) {
         if (r->segment == segment) {
             first = MIN(first, r->offset);
         }
@@ -366,7 +366,7 @@ uint32_t segment_set_completed_locked(const struct segment_set *set,
             first = MIN(first, set->runs.entries[i].next);
         }
     }
-    if (ret_is_idle != NULL) {
+    if (ret_is_idle != nullptr) {
         *ret_is_idle = first == UINT32_MAX;
     }
     return MIN(first, record_align(size));
@@ -376,7 +376,7 @@ static uint64_t completed_place_locked(const struct segment_set *set,
                                        const struct segment *segment)
 {
     return place_make(segment,
-                      segment_set_completed_locked(set, segment, NULL));
+                      segment_set_completed_locked(set, segment, nullptr));
 }
 
 uint64_t segment_set_next_place(struct segment_set *set)
@@ -385,13 +385,13 @@ uint64_t segment_set_next_place(struct segment_set *set)
 
     (void)segment_set_close_runs(set, false);
     LOCK_GUARD(&set->lock);
-    place = set->active != NULL ? completed_place_locked(set, set->active)
-                                : (set->last_number + 1) << PLACE_BITS;
+    place = set->active != nullptr ? completed_place_locked(set, set->active)
+                                   : (set->last_number + 1) << PLACE_BITS;
     /* Runs may have been opened meanwhile. */
     for (size_t i = 0; i < OBJECT_RUNS_MAX; i++) {
         const struct object_run *run = &set->runs.entries[i];
 
-        if (run->segment != NULL) {
+        if (run->segment != nullptr) {
             place = MIN(place, place_make(run->segment, run->next));
         }
     }
@@ -401,8 +401,8 @@ uint64_t segment_set_next_place(struct segment_set *set)
 uint64_t segment_set_end_place(struct segment_set *set)
 {
     LOCK_GUARD(&set->lock);
-    return set->active != NULL ? place_make(set->active, set->active->tail)
-                               : (set->last_number + 1) << PLACE_BITS;
+    return set->active != nullptr ? place_make(set->active, set->active->tail)
+                                  : (set->last_number + 1) << PLACE_BITS;
 }
 
 /* -------------------------------------------------------------- writeback */

@@ -41,8 +41,8 @@ void segment_set_init(struct segment_set *set,
     assert(size_max <= SEGMENT_SIZE_MAX &&
            size_max >= record_size(RECORD_PAYLOAD_MAX));
     memset(set, 0, sizeof *set);
-    (void)pthread_mutex_init(&set->lock, NULL);
-    (void)pthread_cond_init(&set->rolled, NULL);
+    (void)pthread_mutex_init(&set->lock, nullptr);
+    (void)pthread_cond_init(&set->rolled, nullptr);
     TAILQ_INIT(&set->reservations);
     TAILQ_INIT(&set->changing);
     TAILQ_INIT(&set->open);
@@ -115,7 +115,7 @@ static int append_locked(struct segment_set *set,
         return -ENOMEM;
     }
     segment = calloc(1, sizeof *segment);
-    if (segment == NULL) {
+    if (segment == nullptr) {
         return -ENOMEM;
     }
     segment->number = number;
@@ -149,7 +149,7 @@ int segment_set_add(struct segment_set *set, const struct segment_file *file)
         segment->writeback_end = tail;
         set->dir_dirty = true;
         set->next_trim = file->number;
-        set->active = tail < set->size_max ? segment : NULL;
+        set->active = tail < set->size_max ? segment : nullptr;
     }
     return rc;
 }
@@ -171,7 +171,7 @@ struct segment *segment_set_find(struct segment_set *set, uint64_t number)
 
     LOCK_GUARD(&set->lock);
     found = find_locked(set, number);
-    segment = found != NULL ? *found : NULL;
+    segment = found != nullptr ? *found : nullptr;
     return segment;
 }
 
@@ -192,7 +192,7 @@ static void close_idle_locked(struct segment_set *set)
 {
     struct segment *segment = TAILQ_FIRST(&set->open);
 
-    while (segment != NULL && set->n_open >= set->n_open_max) {
+    while (segment != nullptr && set->n_open >= set->n_open_max) {
         struct segment *next = TAILQ_NEXT(segment, open_link);
 
         if (segment->n_users == 0 && !segment->dirty &&
@@ -281,8 +281,8 @@ int segment_set_use(struct segment_set *set,
 
     LOCK_GUARD(&set->lock);
     found = find_locked(set, number);
-    segment = found != NULL ? *found : NULL;
-    rc = segment != NULL ? use_locked(set, segment) : -ENOENT;
+    segment = found != nullptr ? *found : nullptr;
+    rc = segment != nullptr ? use_locked(set, segment) : -ENOENT;
     if (rc == 0) {
         *ret_segment = segment;
     }
@@ -355,7 +355,7 @@ static uint64_t sync_lag_locked(const struct segment_set *set)
 static bool has_stalled_write_locked(const struct segment_set *set)
 {
     for (const struct reservation *r = TAILQ_FIRST(&set->reservations);
-         r != NULL; r = TAILQ_NEXT(r, link)) {
+         r != nullptr; r = TAILQ_NEXT(r, link)) {
         if (set->last_number + 1 - r->segment->number >= RECENT_SEGMENTS) {
             return true;
         }
@@ -368,7 +368,7 @@ int segment_set_prepare_locked(struct segment_set *set, uint32_t size)
     struct segment *active = set->active;
     int rc = 0;
 
-    if (active != NULL && !set->is_trimming &&
+    if (active != nullptr && !set->is_trimming &&
         set->size_max - active->tail >= size) {
         if (active->fd >= 0) {
             return 0;
@@ -396,8 +396,8 @@ void segment_set_snapshot(struct segment_set *set, struct segment_chain *chain)
     uint64_t first_unstable = UINT64_MAX;
 
     LOCK_GUARD(&set->lock);
-    for (struct segment *segment = TAILQ_FIRST(&set->changing); segment != NULL;
-         segment = TAILQ_NEXT(segment, changing_link)) {
+    for (struct segment *segment = TAILQ_FIRST(&set->changing);
+         segment != nullptr; segment = TAILQ_NEXT(segment, changing_link)) {
         bool is_idle;
 
         if (!segment->is_in_tx) {
@@ -420,8 +420,8 @@ void segment_set_snapshot(struct segment_set *set, struct segment_chain *chain)
     }
     /* If recovery scans a block, it must also scan all later records, because
      * they may delete or replace it. */
-    for (struct segment *segment = TAILQ_FIRST(&set->changing); segment != NULL;
-         segment = TAILQ_NEXT(segment, changing_link)) {
+    for (struct segment *segment = TAILQ_FIRST(&set->changing);
+         segment != nullptr; segment = TAILQ_NEXT(segment, changing_link)) {
         if (segment->number > first_unstable) {
             segment->stable = 0;
         }
@@ -456,7 +456,7 @@ void segment_set_seal(struct segment_set *set, const struct segment *segment)
 {
     LOCK_GUARD(&set->lock);
     if (set->active == segment) {
-        set->active = NULL;
+        set->active = nullptr;
     }
 }
 
@@ -466,7 +466,7 @@ void segment_set_mark_unreadable(struct segment_set *set,
     LOCK_GUARD(&set->lock);
     segment->unreadable = true;
     if (set->active == segment) {
-        set->active = NULL;
+        set->active = nullptr;
     }
 }
 
@@ -499,15 +499,15 @@ static int collect_dirty(struct segment_set *set,
     int rc = 0;
 
     (void)pthread_mutex_lock(&set->lock);
-    for (segment = TAILQ_FIRST(&set->changing); segment != NULL;
+    for (segment = TAILQ_FIRST(&set->changing); segment != nullptr;
          segment = TAILQ_NEXT(segment, changing_link)) {
         n_dirty += segment->dirty;
     }
     targets = calloc(n_dirty + 1, sizeof *targets);
-    if (targets == NULL) {
+    if (targets == nullptr) {
         rc = -ENOMEM;
     }
-    for (segment = TAILQ_FIRST(&set->changing); segment != NULL && rc == 0;
+    for (segment = TAILQ_FIRST(&set->changing); segment != nullptr && rc == 0;
          segment = TAILQ_NEXT(segment, changing_link)) {
         if (segment->dirty) {
             assert(segment->fd >= 0);
@@ -515,7 +515,7 @@ static int collect_dirty(struct segment_set *set,
             segment->dirty = false;
             targets[n].segment = segment;
             targets[n++].completed =
-                segment_set_completed_locked(set, segment, NULL);
+                segment_set_completed_locked(set, segment, nullptr);
         }
     }
     if (rc == 0) {
@@ -554,7 +554,7 @@ static int sync_directory(struct segment_set *set)
 
 int segment_set_sync(struct segment_set *set)
 {
-    struct sync_target *targets = NULL;
+    struct sync_target *targets = nullptr;
     size_t n_targets = 0;
     int rc = collect_dirty(set, &targets, &n_targets);
     int sync_rc;
@@ -695,7 +695,7 @@ void segment_set_trim_active(struct segment_set *set)
 {
     LOCK_GUARD(&set->lock);
     assert(!set->is_trimming);
-    if (set->fs_type == XFS_SUPER_MAGIC && set->active != NULL &&
+    if (set->fs_type == XFS_SUPER_MAGIC && set->active != nullptr &&
         !set->active->dirty && set->active->n_runs == 0 &&
         TAILQ_EMPTY(&set->reservations)) {
         set->is_trimming = true;
@@ -711,7 +711,7 @@ void segment_set_trim(struct segment_set *set)
     for (; set->next_trim <= set->last_number; set->next_trim++) {
         struct segment **found = find_locked(set, set->next_trim);
 
-        if (found != NULL && !trim_locked(set, *found)) {
+        if (found != nullptr && !trim_locked(set, *found)) {
             break;
         }
     }
@@ -729,8 +729,8 @@ void segment_set_mark_covered(struct segment_set *set, struct segment *segment)
 uint64_t segment_set_allocated(struct segment_set *set)
 {
     LOCK_GUARD(&set->lock);
-    for (struct segment *segment = TAILQ_FIRST(&set->changing); segment != NULL;
-         segment = TAILQ_NEXT(segment, changing_link)) {
+    for (struct segment *segment = TAILQ_FIRST(&set->changing);
+         segment != nullptr; segment = TAILQ_NEXT(segment, changing_link)) {
         (void)measure_locked(set, segment);
     }
     return set->allocated;

@@ -183,7 +183,7 @@ int meta_migrate_read_level(struct meta_sql *sql, uint32_t *ret_level)
  * release with sqlite3_free(). */
 static char *schema_of(uint32_t level)
 {
-    sqlite3_str *text = sqlite3_str_new(NULL);
+    sqlite3_str *text = sqlite3_str_new(nullptr);
 
     sqlite3_str_appendf(text, "%s;", meta_base_schema);
     for (uint32_t next = FEATURE_LEVEL_BASE + 1; next <= level; next++) {
@@ -210,7 +210,7 @@ int meta_migrate_classify(struct meta_sql *sql, int rc)
         level = FEATURE_LEVEL_BASE;
     }
     schema = schema_of(level);
-    rc = schema != NULL ? schema_classify(sql->handle, schema, rc) : -ENOMEM;
+    rc = schema != nullptr ? schema_classify(sql->handle, schema, rc) : -ENOMEM;
     sqlite3_free(schema);
     return rc;
 }

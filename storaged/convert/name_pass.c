@@ -55,7 +55,7 @@ static int read_entries(struct usage_view *view,
                    (size_t)sqlite3_column_bytes(cursor, 1));
     const struct usage_values start = { { sqlite3_column_int64(cursor, 0) },
                                         &name };
-    sqlite3_stmt *rows = NULL;
+    sqlite3_stmt *rows = nullptr;
     int rc = usage_sql_bind(&view->sql, USAGE_ENTRIES, &start, &rows);
 
     page->has_passed = start.integers[0] == NAME_PASS_END;
@@ -69,7 +69,7 @@ static int read_entries(struct usage_view *view,
 static int read_page(struct usage_view *view, void *argument)
 {
     struct page *page = argument;
-    sqlite3_stmt *cursor = NULL;
+    sqlite3_stmt *cursor = nullptr;
     int rc =
         usage_sql_bind(&view->sql, USAGE_PASS_GET, USAGE_VALUES(0), &cursor);
 
@@ -152,7 +152,7 @@ static int send_page(struct page *page, Gabion__UsageAction action)
 
     op.action = action;
     op.name = calloc(2 * page->n + 1, sizeof(Gabion__FoundName *));
-    if (op.name == NULL) {
+    if (op.name == nullptr) {
         return -ENOMEM;
     }
     op.gone = op.name + page->n;
@@ -201,14 +201,14 @@ static int check_stage(struct name_pass *pass,
 {
     for (uint32_t i = 0; i < host->n_shards; i++) {
         Gabion__UsageRequest request = USAGE_REQUEST();
-        Gabion__UsageReply *reply = NULL;
+        Gabion__UsageReply *reply = nullptr;
         bool is_reached;
 
         pass->awaited %= host->n_shards;
         is_reached =
             host->query(host->context, pass->awaited, &request, &reply) == 0 &&
             reply->stage >= wanted;
-        gabion__usage_reply__free_unpacked(reply, NULL);
+        gabion__usage_reply__free_unpacked(reply, nullptr);
         if (!is_reached) {
             return -EAGAIN;
         }

@@ -21,7 +21,7 @@
 static int open_unchecked(const char *path, struct meta_sql *ret_sql)
 {
     return meta_sql_open(path, page_vfs_unchecked_name(), CACHE_KIB, ret_sql,
-                         NULL);
+                         nullptr);
 }
 
 static int read_header(const char *path, bool *ret_has_trailers)
@@ -105,7 +105,7 @@ static int empty_log(const char *path)
 
     if (rc == 0) {
         rc = meta_sql_errno(sqlite3_wal_checkpoint_v2(
-            sql.handle, NULL, SQLITE_CHECKPOINT_TRUNCATE, NULL, NULL));
+            sql.handle, nullptr, SQLITE_CHECKPOINT_TRUNCATE, nullptr, nullptr));
     }
     meta_sql_close(&sql);
     return rc;
@@ -139,7 +139,7 @@ static int vacuum_into(const char *path, const char *copy)
         sqlite3_mprintf("PRAGMA auto_vacuum=INCREMENTAL; VACUUM INTO %Q", copy);
     int reserved = PAGE_TRAILER_SIZE;
     struct meta_sql sql = { 0 };
-    int rc = vacuum != NULL ? open_unchecked(path, &sql) : -ENOMEM;
+    int rc = vacuum != nullptr ? open_unchecked(path, &sql) : -ENOMEM;
 
     if (rc == 0) {
         rc = check_integrity(&sql);
@@ -162,7 +162,7 @@ static int rewrite(const char *path)
     bool has_trailers = false;
     int rc;
 
-    if (copy == NULL) {
+    if (copy == nullptr) {
         return -ENOMEM;
     }
     meta_create_remove(copy);
@@ -174,7 +174,7 @@ static int rewrite(const char *path)
         rc = has_trailers ? stamp_file(copy, true) : -EIO;
     }
     if (rc == 0) {
-        rc = meta_replace(path, copy, NULL, NULL);
+        rc = meta_replace(path, copy, nullptr, nullptr);
     }
     if (rc == 0) {
         log_info("page checksums added file=%s", path);
@@ -187,7 +187,7 @@ static int rewrite(const char *path)
 static bool has_bad_sector(const char *path, const char *suffix)
 {
     char *name = sqlite3_mprintf("%s%s", path, suffix);
-    int fd = name != NULL ? open(name, O_RDONLY | O_CLOEXEC) : -1;
+    int fd = name != nullptr ? open(name, O_RDONLY | O_CLOEXEC) : -1;
     bool has = fd >= 0 && bad_sector_is_in(fd, 0, UINT64_MAX);
 
     if (fd >= 0) {
@@ -229,7 +229,7 @@ static void remove_wal_index(const char *path)
 {
     char *name = sqlite3_mprintf("%s-shm", path);
 
-    if (name != NULL) {
+    if (name != nullptr) {
         (void)unlink(name);
     }
     sqlite3_free(name);
@@ -243,7 +243,7 @@ int page_convert_shard_copy(const char *path)
 
     if (rc == 0) { /* an unchecked checkpoint would write no trailers */
         rc = meta_sql_errno(sqlite3_db_config(
-            sql.handle, SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1, NULL));
+            sql.handle, SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1, nullptr));
     }
     if (rc == 0) {
         rc = meta_sql_integer(

@@ -112,7 +112,7 @@ static int scan_segment(struct block_source *source,
 /* Update the index from the segments. Unreadable segments are skipped. */
 static int complete_index(struct block_source *source)
 {
-    struct index_segment *known = NULL;
+    struct index_segment *known = nullptr;
     size_t n = 0;
     int rc = block_index_segments(source->index, &known, &n);
 
@@ -163,7 +163,7 @@ static int open_index(struct block_source *source,
             return 0;
         }
         block_index_close(source->index, false);
-        source->index = NULL;
+        source->index = nullptr;
     }
     if (rc == -ENOSPC || rc == -ENOMEM || rc == -ENOEXEC) {
         return rc;
@@ -184,16 +184,16 @@ int block_source_open(const char *dir,
                       struct errmsg *msg)
 {
     struct block_source *source = calloc(1, sizeof *source);
-    char *segments = NULL;
-    char *original = NULL;
+    char *segments = nullptr;
+    char *original = nullptr;
     int rc = -ENOMEM;
 
-    if (source != NULL) {
+    if (source != nullptr) {
         source->open.fd = -1;
         source->dir = -1;
         source->index_path = strdup(index);
     }
-    if (source != NULL && source->index_path != NULL &&
+    if (source != nullptr && source->index_path != nullptr &&
         asprintf(&segments, "%s/blocks/segments", dir) >= 0 &&
         asprintf(&original, "%s/%s", dir, index_place_find(dir)) >= 0) {
         source->dir = open(segments, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -221,11 +221,11 @@ int block_source_open(const char *dir,
 
 void block_source_close(struct block_source *source)
 {
-    if (source == NULL) {
+    if (source == nullptr) {
         return;
     }
     block_index_close(source->index, false);
-    if (source->index_path != NULL) {
+    if (source->index_path != nullptr) {
         file_copy_remove(source->index_path);
     }
     if (source->open.fd >= 0) {
@@ -282,7 +282,7 @@ static int find_block(struct block_source *source,
         return rc;
     }
     segment = find_segment(source, place_segment(ret_row->place));
-    if (segment == NULL) {
+    if (segment == nullptr) {
         return -ENOENT;
     }
     return use_segment(source, segment) == 0 ? 0 : -EIO;

@@ -66,14 +66,14 @@ static int open_target(struct extract *extract)
         return -ENOTEMPTY;
     }
     if (asprintf(&extract->scratch, "%s/.gabion-extract-XXXXXX", to) < 0) {
-        extract->scratch = NULL;
+        extract->scratch = nullptr;
         return -ENOMEM;
     }
-    if (mkdtemp(extract->scratch) == NULL) {
+    if (mkdtemp(extract->scratch) == nullptr) {
         rc = -errno;
         errmsg_set(extract->msg, "%s: %s", to, err_text(rc));
         free(extract->scratch);
-        extract->scratch = NULL;
+        extract->scratch = nullptr;
         return rc;
     }
     return 0;
@@ -115,7 +115,7 @@ static int lock_sources(struct extract *extract)
     const struct extract_options *options = extract->options;
 
     extract->locks = calloc(options->n_dirs, sizeof(int));
-    if (extract->locks == NULL) {
+    if (extract->locks == nullptr) {
         return -ENOMEM;
     }
     for (size_t i = 0; i < options->n_dirs; i++) {
@@ -136,7 +136,7 @@ static int open_sources(struct extract *extract)
     int rc = 0;
 
     extract->sources = calloc(options->n_dirs, sizeof(void *));
-    if (extract->sources == NULL) {
+    if (extract->sources == nullptr) {
         return -ENOMEM;
     }
     for (size_t i = 0; i < options->n_dirs && rc == 0; i++) {
@@ -210,9 +210,9 @@ static int find_snapshot(struct extract *extract)
 {
     struct meta_db *db = extract->shards.shards[0].db;
     Gabion__ListSnapshotsReply *list = malloc(sizeof *list);
-    int rc = db != NULL ? 0 : -ENOENT;
+    int rc = db != nullptr ? 0 : -ENOENT;
 
-    if (list == NULL) {
+    if (list == nullptr) {
         return -ENOMEM;
     }
     gabion__list_snapshots_reply__init(list);
@@ -233,7 +233,7 @@ static int find_snapshot(struct extract *extract)
 static void describe_shards(struct extract *extract)
 {
     for (size_t i = 0; i < SHARDS_MAX; i++) {
-        if (extract->shards.shards[i].db != NULL) {
+        if (extract->shards.shards[i].db != nullptr) {
             describe_shard(extract, &extract->shards.shards[i]);
         }
     }
@@ -266,7 +266,7 @@ static int copy_tree(struct extract *extract)
     copy->n_only = extract->options->n_only;
     copy->report = extract->report;
     copy->progress = &extract->progress;
-    rc = copy->data.buf != NULL ? tree_copy_run(copy) : -ENOMEM;
+    rc = copy->data.buf != nullptr ? tree_copy_run(copy) : -ENOMEM;
     progress_clear(&extract->progress);
     return rc;
 }
@@ -281,7 +281,7 @@ static int run(struct extract *extract)
     if (rc == 0) {
         rc = open_sources(extract);
     }
-    if (rc == 0 && extract->options->keys != NULL) {
+    if (rc == 0 && extract->options->keys != nullptr) {
         rc = extract_keys_open(&extract->keys, extract->options->keys,
                                &extract->shards, extract->msg);
     }
@@ -289,7 +289,7 @@ static int run(struct extract *extract)
         return rc;
     }
     describe_shards(extract);
-    if (extract->options->snapshot != NULL) {
+    if (extract->options->snapshot != nullptr) {
         rc = find_snapshot(extract);
     }
     return rc == 0 ? copy_tree(extract) : rc;
@@ -305,7 +305,8 @@ static bool is_older_than_blocks(const struct extract *extract)
         n_blocks += block_source_count(extract->sources[i]);
     }
     return n_blocks > 0 && extract->copy.n_files == 0 &&
-           extract->options->n_only == 0 && extract->options->snapshot == NULL;
+           extract->options->n_only == 0 &&
+           extract->options->snapshot == nullptr;
 }
 
 static void print_summary(const struct extract *extract)
@@ -353,7 +354,7 @@ static bool is_incomplete(const struct extract *extract)
 static void clean_up(struct extract *extract)
 {
     tree_copy_close(&extract->copy);
-    if (extract->copy.data.objio != NULL) {
+    if (extract->copy.data.objio != nullptr) {
         objio_free(extract->copy.data.objio);
     }
     free(extract->copy.data.buf);
@@ -370,7 +371,7 @@ static void clean_up(struct extract *extract)
     }
     free(extract->locks);
     shard_copies_close(&extract->shards);
-    if (extract->scratch != NULL) {
+    if (extract->scratch != nullptr) {
         (void)rmdir(extract->scratch);
     }
     free(extract->scratch);
@@ -392,7 +393,7 @@ enum extract_result extract_run(const struct extract_options *options,
     enum extract_result result;
     int rc;
 
-    if (extract == NULL) {
+    if (extract == nullptr) {
         errmsg_set(msg, "%s", err_text(-ENOMEM));
         return EXTRACT_FAILED;
     }

@@ -46,10 +46,10 @@ static int check_keys(const struct key_file *file,
                       const struct shard_copies *shards,
                       struct errmsg *msg)
 {
-    struct cluster_map *map = NULL;
+    struct cluster_map *map = nullptr;
     int rc = 0;
 
-    if (shards->shards[0].reader == NULL ||
+    if (shards->shards[0].reader == nullptr ||
         meta_read_map(shards->shards[0].reader, &map) != 0) {
         return 0;
     }
@@ -78,6 +78,6 @@ int extract_keys_open(struct extract_keys *keys,
 void extract_keys_close(struct extract_keys *keys)
 {
     key_ring_free(keys->ring);
-    keys->ring = NULL;
+    keys->ring = nullptr;
     key_file_clear(&keys->file);
 }

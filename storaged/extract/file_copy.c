@@ -40,7 +40,7 @@ static int copy_bytes(const char *from, int in, int out)
 {
     char *buf = malloc(BUF_SIZE);
     ssize_t n = 1;
-    int rc = buf != NULL ? 0 : -ENOMEM;
+    int rc = buf != nullptr ? 0 : -ENOMEM;
 
     for (uint64_t offset = 0; rc == 0 && n > 0; offset += (uint64_t)n) {
         n = salvage(from, in, buf, offset);
@@ -69,7 +69,7 @@ static int copy_file(const char *from, const char *to)
 /* Copy the file with this suffix beside a database, if it exists. */
 static int copy_beside(const char *from, const char *to, const char *suffix)
 {
-    char *names[2] = { NULL, NULL };
+    char *names[2] = { nullptr, nullptr };
     int rc;
 
     if (asprintf(&names[0], "%s%s", from, suffix) < 0) {

@@ -140,8 +140,8 @@ static int read_layout(struct meta_reader *reader,
         return rc == -ENOMEM ? rc : -EBADMSG;
     }
     if ((*ret_layout)->error != 0 ||
-        validate_layout_reply(*ret_layout, NULL) != 0) {
-        gabion__get_layout_reply__free_unpacked(*ret_layout, NULL);
+        validate_layout_reply(*ret_layout, nullptr) != 0) {
+        gabion__get_layout_reply__free_unpacked(*ret_layout, nullptr);
         return -EBADMSG;
     }
     return 0;
@@ -177,7 +177,7 @@ int file_data_copy(const struct file_data *data,
             request.offset = extent->offset + extent->length;
         }
         is_end = layout->end;
-        gabion__get_layout_reply__free_unpacked(layout, NULL);
+        gabion__get_layout_reply__free_unpacked(layout, nullptr);
     }
     return rc;
 }

@@ -14,7 +14,7 @@ const char *ino_paths_get(const struct hash_table *paths, uint64_t ino)
     const struct entry *entry =
         HASH_ENTRY(hash_table_find(paths, hash_u64(ino)), struct entry, link);
 
-    return entry != NULL ? entry->path : NULL;
+    return entry != nullptr ? entry->path : nullptr;
 }
 
 int ino_paths_add(struct hash_table *paths, uint64_t ino, const char *path)
@@ -22,7 +22,7 @@ int ino_paths_add(struct hash_table *paths, uint64_t ino, const char *path)
     size_t size = strlen(path) + 1;
     struct entry *entry = malloc(sizeof *entry + size);
 
-    if (entry == NULL) {
+    if (entry == nullptr) {
         return -ENOMEM;
     }
     memcpy(entry->path, path, size);

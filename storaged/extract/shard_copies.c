@@ -29,7 +29,7 @@
 /* Apply a batch as the next entry. */
 static int apply_next(struct meta_db *db, const Gabion__Batch *batch)
 {
-    struct apply_results results = { NULL, 0 };
+    struct apply_results results = { nullptr, 0 };
     int rc = meta_db_begin(db);
 
     if (rc != 0) {
@@ -72,9 +72,10 @@ static int replay_entry(struct meta_db *db, const struct log_entry *entry)
     if (entry->kind != ENTRY_OPS) {
         return apply_next(db, &none);
     }
-    batch = gabion__batch__unpack(NULL, entry->data->size, entry->data->data);
-    rc = batch != NULL ? apply_next(db, batch) : -EBADMSG;
-    gabion__batch__free_unpacked(batch, NULL);
+    batch =
+        gabion__batch__unpack(nullptr, entry->data->size, entry->data->data);
+    rc = batch != nullptr ? apply_next(db, batch) : -EBADMSG;
+    gabion__batch__free_unpacked(batch, nullptr);
     return rc;
 }
 
@@ -85,8 +86,9 @@ static int read_log(struct shard_copy *copy,
                     struct raft_saved *ret_saved)
 {
     struct errmsg msg = { "" };
-    int rc = log != NULL ? raft_log_load(log, copy->id.shard, ret_saved, &msg)
-                         : -ENOENT;
+    int rc = log != nullptr
+                 ? raft_log_load(log, copy->id.shard, ret_saved, &msg)
+                 : -ENOENT;
 
     if (rc == 0) {
         size_t n = ret_saved->n_entries;
@@ -127,11 +129,11 @@ static void copy_close(struct shard_copy *copy)
 {
     meta_reader_close(copy->reader);
     meta_db_close(copy->db);
-    if (copy->path != NULL) {
+    if (copy->path != nullptr) {
         file_copy_remove(copy->path);
     }
     free(copy->path);
-    *copy = (struct shard_copy){ .path = NULL };
+    *copy = (struct shard_copy){ .path = nullptr };
 }
 
 /* The Raft log in the directory `meta`; NULL: none that can be read. */
@@ -139,9 +141,9 @@ static struct raft_log *open_log(const struct shard_copies *copies,
                                  const char *meta,
                                  const char *path)
 {
-    struct raft_log *log = NULL;
+    struct raft_log *log = nullptr;
     struct errmsg msg = { "" };
-    char *original = NULL;
+    char *original = nullptr;
     int rc = asprintf(&original, "%s/raft.db", meta) < 0 ? -ENOMEM : 0;
 
     if (rc == 0) {
@@ -219,11 +221,11 @@ static int identify(struct shard_copies *copies,
 /* Whether to take `a` rather than `b`. */
 static bool is_better(const struct shard_copy *a, const struct shard_copy *b)
 {
-    if (b->db != NULL && a->is_outdated != b->is_outdated) {
+    if (b->db != nullptr && a->is_outdated != b->is_outdated) {
         return a->is_outdated ? a->index > b->index : a->index >= b->index;
     }
-    if (b->db == NULL || a->is_damaged != b->is_damaged) {
-        return b->db == NULL || b->is_damaged;
+    if (b->db == nullptr || a->is_damaged != b->is_damaged) {
+        return b->db == nullptr || b->is_damaged;
     }
     return a->term == b->term || a->term == 0 || b->term == 0
                ? a->index > b->index
@@ -268,7 +270,7 @@ static int open_copy(const struct shard_copies *copies,
         rc = meta_db_check(copy->db);
         copy->is_damaged = copy->is_damaged || (rc != 0 && rc != -ENOEXEC);
     }
-    return rc == -ENOSPC || rc == -ENOMEM || copy->db == NULL ? rc : 0;
+    return rc == -ENOSPC || rc == -ENOMEM || copy->db == nullptr ? rc : 0;
 }
 
 /* Copy the replica if it is better than the best one so far. */
@@ -287,10 +289,10 @@ static int copy_replica(struct shard_copies *copies,
         rc = open_copy(copies, original, &saved, log_rc, copy, msg);
     }
     raft_saved_close(&saved);
-    if (rc == 0 && copy->db != NULL && is_better(copy, known)) {
+    if (rc == 0 && copy->db != nullptr && is_better(copy, known)) {
         copy_close(known);
         *known = *copy;
-        *copy = (struct shard_copy){ .path = NULL };
+        *copy = (struct shard_copy){ .path = nullptr };
     }
     return rc;
 }
@@ -312,7 +314,7 @@ static int take_replica(struct shard_copies *copies,
 {
     int rc = identify(copies, original, copy, msg);
 
-    if (rc == 0 && log->log == NULL) {
+    if (rc == 0 && log->log == nullptr) {
         log->log = open_log(copies, log->meta, log->path);
     }
     if (rc == 0) {
@@ -359,8 +361,8 @@ static void free_entries(struct dirent **entries, int n)
 
 static bool has_shards(const char *meta)
 {
-    struct dirent **entries = NULL;
-    int n = scandir(meta, &entries, is_shard, NULL);
+    struct dirent **entries = nullptr;
+    int n = scandir(meta, &entries, is_shard, nullptr);
 
     free_entries(entries, n);
     return n > 0;
@@ -371,18 +373,18 @@ static bool has_shards(const char *meta)
  * with a damaged Raft log (storaged/scrub/db_files.h). */
 static char *find_meta(const char *parent, const char *name)
 {
-    struct dirent **entries = NULL;
+    struct dirent **entries = nullptr;
     char *meta;
     int n;
 
     if (asprintf(&meta, "%s/%s", parent, name) < 0) {
-        return NULL;
+        return nullptr;
     }
     n = scandir(meta, &entries, is_damaged, alphasort);
-    for (int i = n - 1; i >= 0 && meta != NULL && !has_shards(meta); i--) {
+    for (int i = n - 1; i >= 0 && meta != nullptr && !has_shards(meta); i--) {
         free(meta);
         if (asprintf(&meta, "%s/%s/%s", parent, name, entries[i]->d_name) < 0) {
-            meta = NULL;
+            meta = nullptr;
         }
     }
     free_entries(entries, n);
@@ -399,7 +401,7 @@ static int add_meta(struct shard_copies *copies,
     size_t number = copies->n_sources++;
     int rc = 0;
 
-    if (log.meta == NULL ||
+    if (log.meta == nullptr ||
         asprintf(&log.path, "%s/raft-%zu.db", scratch, number) < 0) {
         free(log.meta);
         return -ENOMEM;
@@ -407,7 +409,7 @@ static int add_meta(struct shard_copies *copies,
     for (uint32_t i = 0; i < SHARDS_MAX && rc == 0; i++) {
         struct shard_copy copy = { .dir = dir,
                                    .is_outdated = strcmp(name, "meta") != 0 };
-        char *original = NULL;
+        char *original = nullptr;
 
         rc = name_files(log.meta, scratch, i, number, &original, &copy.path);
         if (rc == 0) {
@@ -429,7 +431,7 @@ int shard_copies_add(struct shard_copies *copies,
                      const char *scratch,
                      struct errmsg *msg)
 {
-    struct dirent **entries = NULL;
+    struct dirent **entries = nullptr;
     int n = scandir(dir, &entries, is_outdated, alphasort);
     int rc = add_meta(copies, dir, "meta", scratch, msg);
 
@@ -453,7 +455,7 @@ static bool is_committed(struct shard_copies *copies,
     bool is = false;
 
     if (intent->coordinator >= SHARDS_MAX ||
-        copies->shards[intent->coordinator].db == NULL ||
+        copies->shards[intent->coordinator].db == nullptr ||
         meta_read_txns(copies->shards[intent->coordinator].reader, &records) !=
             0) {
         copies->n_undecided++;
@@ -513,7 +515,7 @@ static int finish_own(struct shard_copy *copy)
     for (size_t i = 0; i < records.n_txns && rc == 0; i++) {
         const struct txn_record *txn = &records.txns[i];
         struct txn_intent last = { copy->id.shard,
-                                   txn->parts != NULL ? txn->parts->last : 0,
+                                   txn->parts != nullptr ? txn->parts->last : 0,
                                    txn->number };
         Gabion__TxnAbort body = GABION__TXN_ABORT__INIT;
         Gabion__Op op = GABION__OP__INIT;
@@ -532,7 +534,7 @@ static int finish_own(struct shard_copy *copy)
 /* Close all sessions, which releases their leases. */
 static int close_sessions(struct shard_copy *copy)
 {
-    uint64_t *ids = NULL;
+    uint64_t *ids = nullptr;
     size_t n = 0;
     int rc = meta_read_sessions(copy->reader, &ids, &n);
 
@@ -570,10 +572,10 @@ static int open_readers(struct shard_copies *copies)
     for (size_t i = 0; i < SHARDS_MAX && rc == 0; i++) {
         struct shard_copy *copy = &copies->shards[i];
 
-        if (copy->db != NULL) {
+        if (copy->db != nullptr) {
             rc = ignore_damage(copy, meta_reader_open(copy->db, &copy->reader));
         }
-        if (copy->reader == NULL) {
+        if (copy->reader == nullptr) {
             copy_close(copy);
         }
     }
@@ -588,17 +590,17 @@ int shard_copies_finish(struct shard_copies *copies)
     for (size_t i = 0; i < SHARDS_MAX && rc == 0; i++) {
         struct shard_copy *copy = &copies->shards[i];
 
-        if (copy->db != NULL) {
+        if (copy->db != nullptr) {
             rc = ignore_damage(copy, finish_intents(copies, copy));
         }
     }
     for (size_t i = 0; i < SHARDS_MAX && rc == 0; i++) {
         struct shard_copy *copy = &copies->shards[i];
 
-        if (copy->db != NULL) {
+        if (copy->db != nullptr) {
             rc = ignore_damage(copy, finish_own(copy));
         }
-        if (copy->db != NULL && rc == 0) {
+        if (copy->db != nullptr && rc == 0) {
             rc = ignore_damage(copy, close_sessions(copy));
         }
     }
@@ -607,7 +609,7 @@ int shard_copies_finish(struct shard_copies *copies)
 
 static int thaw(const struct shard_copies *copies, struct shard_copy *copy)
 {
-    Gabion__SlotState *state = NULL;
+    Gabion__SlotState *state = nullptr;
     const struct meta_db *target;
     int rc = meta_slots_read_state(&copy->db->writer, &state);
 
@@ -615,10 +617,10 @@ static int thaw(const struct shard_copies *copies, struct shard_copy *copy)
         return rc;
     }
     target = copies->shards[state->move->to].db;
-    if (target == NULL || target->moved < state->move->number) {
+    if (target == nullptr || target->moved < state->move->number) {
         rc = meta_slots_put(copy->db, state, META_SLOT_SERVED);
     }
-    gabion__slot_state__free_unpacked(state, NULL);
+    gabion__slot_state__free_unpacked(state, nullptr);
     return rc;
 }
 
@@ -629,7 +631,7 @@ int shard_copies_thaw(struct shard_copies *copies)
     for (size_t i = 0; i < SHARDS_MAX && rc == 0; i++) {
         struct shard_copy *copy = &copies->shards[i];
 
-        if (copy->db != NULL &&
+        if (copy->db != nullptr &&
             copy->db->move_phase == GABION__SLOT_PHASE__SLOTS_FROZEN) {
             rc = ignore_damage(copy, thaw(copies, copy));
         }
@@ -643,11 +645,11 @@ struct meta_reader *shard_copies_reader(const struct shard_copies *copies,
     for (size_t i = 0; i < SHARDS_MAX; i++) {
         const struct shard_copy *copy = &copies->shards[i];
 
-        if (copy->db != NULL && meta_db_owns(copy->db, ino)) {
+        if (copy->db != nullptr && meta_db_owns(copy->db, ino)) {
             return copy->reader;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 void shard_copies_close(struct shard_copies *copies)

@@ -46,7 +46,7 @@ static void start(struct block_io *base,
          i < io->n_sources && op->type == BLOCK_GET && is_home(op); i++) {
         block_source_prefetch(io->sources[i], &op->key, op->offset, op->length);
     }
-    op->impl = NULL;
+    op->impl = nullptr;
     *io->last = op;
     io->last = (struct block_op **)&op->impl;
 }
@@ -60,11 +60,11 @@ static int wait(struct block_io *base,
 
     (void)queue;
     (void)deadline_ms;
-    if (op == NULL) {
+    if (op == nullptr) {
         return -ETIMEDOUT;
     }
     io->first = op->impl;
-    if (io->first == NULL) {
+    if (io->first == nullptr) {
         io->last = &io->first;
     }
     op->rc = op->type != BLOCK_GET ? -EIO : is_home(op) ? get(io, op) : -ENOENT;
@@ -111,7 +111,7 @@ int source_io_placement(struct placement **ret_placement)
         calloc((size_t)PLACEMENT_PARTITIONS * EC_BLOCKS_MAX, sizeof *table);
     int rc;
 
-    if (table == NULL) {
+    if (table == nullptr) {
         return -ENOMEM;
     }
     for (uint32_t i = 0; i < PLACEMENT_PARTITIONS * EC_BLOCKS_MAX; i++) {

@@ -66,7 +66,7 @@ static void copy_xattr(struct meta_reader *reader,
                        struct local_inode *inode)
 {
     char name[NAME_LENGTH_MAX + 1];
-    Gabion__GetXattrReply *reply = NULL;
+    Gabion__GetXattrReply *reply = nullptr;
 
     (void)snprintf(name, sizeof name, "%.*s", (int)request->name.len,
                    (const char *)request->name.data);
@@ -78,7 +78,7 @@ static void copy_xattr(struct meta_reader *reader,
     if (reply->error == 0) {
         local_inode_set_xattr(inode, name, reply->value.data, reply->value.len);
     }
-    gabion__get_xattr_reply__free_unpacked(reply, NULL);
+    gabion__get_xattr_reply__free_unpacked(reply, nullptr);
 }
 
 static void copy_xattrs(const struct tree_copy *copy,
@@ -90,7 +90,7 @@ static void copy_xattrs(const struct tree_copy *copy,
         GET_XATTR_REQUEST(.snapshot = copy->data.snapshot, .ino = ino);
     Gabion__GetXattrReply *reply;
 
-    if (reader == NULL || meta_read_xattr(reader, &request, &reply) != 0) {
+    if (reader == nullptr || meta_read_xattr(reader, &request, &reply) != 0) {
         local_inode_note_failure(inode, "the xattrs", -EBADMSG);
         return;
     }
@@ -98,7 +98,7 @@ static void copy_xattrs(const struct tree_copy *copy,
         request.name = reply->name[i];
         copy_xattr(reader, &request, inode);
     }
-    gabion__get_xattr_reply__free_unpacked(reply, NULL);
+    gabion__get_xattr_reply__free_unpacked(reply, nullptr);
 }
 
 /* `fd` is that of a regular file. Attributes that the target
@@ -123,7 +123,7 @@ static int set_attributes(struct tree_copy *copy,
     if (attr->has_xattrs && *inode.name == '\0') {
         copy_xattrs(copy, attr->ino, &inode);
     }
-    (void)local_inode_finish(&inode, NULL);
+    (void)local_inode_finish(&inode, nullptr);
     copy->n_without_attrs += inode.is_incomplete;
     return *path != '\0'
                ? local_tree_defer_flags(&copy->target, path, attr->file_flags)
@@ -262,7 +262,7 @@ static int copy_symlink(struct tree_copy *copy,
     } else {
         memcpy(target, reply->target.data, reply->target.len);
     }
-    gabion__read_link_reply__free_unpacked(reply, NULL);
+    gabion__read_link_reply__free_unpacked(reply, nullptr);
     return rc != 0 ? rc : copy_special(copy, path, attr, target);
 }
 
@@ -272,16 +272,16 @@ static int copy_leaf(struct tree_copy *copy,
                      const Gabion__Attr *attr)
 {
     const char *first =
-        attr->nlink > 1 ? ino_paths_get(&copy->seen, attr->ino) : NULL;
+        attr->nlink > 1 ? ino_paths_get(&copy->seen, attr->ino) : nullptr;
     int rc;
 
-    if (first != NULL && local_tree_link(&copy->target, first, path) == 0) {
+    if (first != nullptr && local_tree_link(&copy->target, first, path) == 0) {
         return 0;
     }
     rc = S_ISREG(attr->mode)   ? copy_file(copy, path, attr)
          : S_ISLNK(attr->mode) ? copy_symlink(copy, path, attr)
-                               : copy_special(copy, path, attr, NULL);
-    if (rc == 0 && attr->nlink > 1 && first == NULL) {
+                               : copy_special(copy, path, attr, nullptr);
+    if (rc == 0 && attr->nlink > 1 && first == nullptr) {
         rc = ino_paths_add(&copy->seen, attr->ino, path);
     }
     return rc;
@@ -331,19 +331,19 @@ static int get_attr(struct tree_copy *copy,
     struct meta_reader *reader = shard_copies_reader(copy->shards, entry->ino);
     int rc;
 
-    *ret_reply = NULL;
+    *ret_reply = nullptr;
     *ret_attr = entry->attr;
-    if (entry->attr != NULL) {
+    if (entry->attr != nullptr) {
         return 0;
     }
-    if (reader == NULL) {
+    if (reader == nullptr) {
         return -ENOENT;
     }
     rc = meta_read_attr(reader, &request, ret_reply);
     if (rc == 0) {
         *ret_attr = (*ret_reply)->attr;
     }
-    return rc == 0 && *ret_attr == NULL ? -ENOENT : source_error(rc);
+    return rc == 0 && *ret_attr == nullptr ? -ENOENT : source_error(rc);
 }
 
 static int copy_entry(struct tree_copy *copy,
@@ -355,11 +355,11 @@ static int copy_entry(struct tree_copy *copy,
     struct errmsg words;
     int rc = get_attr(copy, entry, &attr, &reply);
 
-    if (reply != NULL && reply->error == EXDEV) { /* not in the snapshot */
-        rc = local_tree_create(&copy->target, path, S_IFDIR, 0, NULL);
+    if (reply != nullptr && reply->error == EXDEV) { /* not in the snapshot */
+        rc = local_tree_create(&copy->target, path, S_IFDIR, 0, nullptr);
     } else if (rc == -ENOENT) {
         report_missing(copy, path,
-                       shard_copies_reader(copy->shards, entry->ino) == NULL
+                       shard_copies_reader(copy->shards, entry->ino) == nullptr
                            ? "its metadata shard is in none of the directories"
                            : "its inode is not in its metadata shard");
         rc = 0;
@@ -370,7 +370,7 @@ static int copy_entry(struct tree_copy *copy,
         }
         rc = rc != 0 ? report_or_fail(copy, path, rc) : 0;
     }
-    gabion__attr_reply__free_unpacked(reply, NULL);
+    gabion__attr_reply__free_unpacked(reply, nullptr);
     errmsg_set(&words, "%" PRIu64 " files, %" PRIu64 " MiB", copy->n_files,
                copy->bytes >> 20);
     progress_show(copy->progress, copy->n_files + copy->n_directories,
@@ -387,7 +387,7 @@ static int copy_name(struct tree_copy *copy,
     char *path;
     int rc = 0;
 
-    if (validate_name(&entry->name, NULL) != 0) {
+    if (validate_name(&entry->name, nullptr) != 0) {
         report_missing(copy, parent, "a name in it is damaged");
         return 0;
     }
@@ -421,7 +421,7 @@ static int copy_names(struct tree_copy *copy, uint64_t ino, const char *path)
             int why = rc != 0 ? rc : -reply->error;
 
             if (rc == 0) {
-                gabion__read_dir_reply__free_unpacked(reply, NULL);
+                gabion__read_dir_reply__free_unpacked(reply, nullptr);
             }
             report_missing(copy, path[0] != '\0' ? path : "/", err_text(why));
             return why == -ENOMEM ? why : 0;
@@ -431,7 +431,7 @@ static int copy_names(struct tree_copy *copy, uint64_t ino, const char *path)
             request.after = reply->entry[i]->cookie;
         }
         is_end = reply->end;
-        gabion__read_dir_reply__free_unpacked(reply, NULL);
+        gabion__read_dir_reply__free_unpacked(reply, nullptr);
     }
     return rc;
 }
@@ -445,7 +445,7 @@ static int copy_directory(struct tree_copy *copy,
     const char *first = ino_paths_get(&copy->seen, attr->ino);
     int rc;
 
-    if (first != NULL) {
+    if (first != nullptr) {
         report_missing(
             copy, path,
             "it was renamed, and was extracted under its other name");
@@ -453,7 +453,7 @@ static int copy_directory(struct tree_copy *copy,
     }
     rc = ino_paths_add(&copy->seen, attr->ino, path);
     if (rc == 0) {
-        rc = local_tree_create(&copy->target, path, S_IFDIR, 0, NULL);
+        rc = local_tree_create(&copy->target, path, S_IFDIR, 0, nullptr);
     }
     if (rc == 0) {
         copy->n_directories++;
@@ -474,12 +474,12 @@ static Gabion__AttrReply *find_attr(struct tree_copy *copy, uint64_t ino)
     struct meta_reader *reader = shard_copies_reader(copy->shards, ino);
     Gabion__AttrReply *reply;
 
-    if (reader == NULL || meta_read_attr(reader, &request, &reply) != 0) {
-        return NULL;
+    if (reader == nullptr || meta_read_attr(reader, &request, &reply) != 0) {
+        return nullptr;
     }
-    if (reply->attr == NULL) {
-        gabion__attr_reply__free_unpacked(reply, NULL);
-        return NULL;
+    if (reply->attr == nullptr) {
+        gabion__attr_reply__free_unpacked(reply, nullptr);
+        return nullptr;
     }
     return reply;
 }
@@ -491,12 +491,12 @@ static bool has_pending_parent(struct tree_copy *copy,
 {
     Gabion__AttrReply *parent;
 
-    if (ino_paths_get(&copy->seen, directory->parent) != NULL) {
+    if (ino_paths_get(&copy->seen, directory->parent) != nullptr) {
         return false; /* the parent was copied, and has no such entry */
     }
     parent = find_attr(copy, directory->parent);
-    gabion__attr_reply__free_unpacked(parent, NULL);
-    return parent != NULL;
+    gabion__attr_reply__free_unpacked(parent, nullptr);
+    return parent != nullptr;
 }
 
 /* Copy a directory that is unreachable from the root. */
@@ -506,14 +506,14 @@ static int copy_lost(struct tree_copy *copy, uint64_t ino)
     char path[64];
     int rc;
 
-    if (reply == NULL) {
+    if (reply == nullptr) {
         return 0;
     }
     (void)snprintf(path, sizeof path, LOST_FOUND "/%" PRIu64, ino);
     begin_line(copy, path);
     (void)fputs("a directory whose name is missing\n", copy->report);
     rc = copy_directory(copy, path, reply->attr);
-    gabion__attr_reply__free_unpacked(reply, NULL);
+    gabion__attr_reply__free_unpacked(reply, nullptr);
     return rc != 0 ? report_or_fail(copy, path, rc) : 0;
 }
 
@@ -531,7 +531,7 @@ static int copy_lost_of(struct tree_copy *copy, struct meta_reader *reader)
         for (size_t i = 0; i < n && rc == 0; i++) {
             after = found[i].ino;
             if (after != META_ROOT_INO && found[i].parent != 0 &&
-                ino_paths_get(&copy->seen, after) == NULL &&
+                ino_paths_get(&copy->seen, after) == nullptr &&
                 !has_pending_parent(copy, &found[i])) {
                 rc = copy_lost(copy, after);
             }
@@ -543,14 +543,14 @@ static int copy_lost_of(struct tree_copy *copy, struct meta_reader *reader)
 static int copy_all_lost(struct tree_copy *copy)
 {
     struct local_inode directory = { .mode = S_IFDIR };
-    int rc = local_tree_create(&copy->target, LOST_FOUND, S_IFDIR, 0, NULL);
+    int rc = local_tree_create(&copy->target, LOST_FOUND, S_IFDIR, 0, nullptr);
     bool is_new = rc == 0;
 
     if (rc == -EEXIST) {
         rc = local_tree_find(&copy->target, LOST_FOUND, &directory);
     }
     for (size_t i = 0; i < SHARDS_MAX && rc == 0; i++) {
-        if (copy->shards->shards[i].reader != NULL) {
+        if (copy->shards->shards[i].reader != nullptr) {
             rc = copy_lost_of(copy, copy->shards->shards[i].reader);
         }
     }
@@ -570,7 +570,7 @@ static int copy_root(struct tree_copy *copy)
     Gabion__AttrReply *reply = find_attr(copy, top);
     int rc;
 
-    if (reply == NULL) {
+    if (reply == nullptr) {
         report_missing(copy, "/",
                        copy->data.snapshot != 0
                            ? "none of the directories has this snapshot of its "
@@ -591,7 +591,7 @@ static int copy_root(struct tree_copy *copy)
         copy->n_without_attrs += local_tree_set_flags(&copy->target);
         rc = set_attributes(copy, "", reply->attr, -1);
     }
-    gabion__attr_reply__free_unpacked(reply, NULL);
+    gabion__attr_reply__free_unpacked(reply, nullptr);
     return rc;
 }
 
@@ -601,7 +601,7 @@ int tree_copy_run(struct tree_copy *copy)
 
     copy->target.root = copy->to;
     copy->found = calloc(copy->n_only + 1, sizeof *copy->found);
-    rc = copy->found != NULL ? copy_root(copy) : -ENOMEM;
+    rc = copy->found != nullptr ? copy_root(copy) : -ENOMEM;
     for (size_t i = 0; i < copy->n_only && rc == 0; i++) {
         if (!copy->found[i]) {
             report_missing(copy, copy->only[i], "no such file or directory");

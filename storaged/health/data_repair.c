@@ -33,17 +33,17 @@ static void *load(int dir,
                   const char *name,
                   const ProtobufCMessageDescriptor *type)
 {
-    ProtobufCMessage *message = NULL;
+    ProtobufCMessage *message = nullptr;
 
-    return state_file_load(dir, name, type, &message, NULL) == 0 ? message
-                                                                 : NULL;
+    return state_file_load(dir, name, type, &message, nullptr) == 0 ? message
+                                                                    : nullptr;
 }
 
 static void evidence_close(struct evidence *evidence)
 {
-    gabion__formation__free_unpacked(evidence->formation, NULL);
-    gabion__cluster_map__free_unpacked(evidence->map, NULL);
-    *evidence = (struct evidence){ NULL, NULL, false };
+    gabion__formation__free_unpacked(evidence->formation, nullptr);
+    gabion__cluster_map__free_unpacked(evidence->map, nullptr);
+    *evidence = (struct evidence){ nullptr, nullptr, false };
 }
 
 /* A file of another cluster voids all evidence. */
@@ -53,7 +53,7 @@ static void evidence_init(struct evidence *evidence,
 {
     int dir = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 
-    *evidence = (struct evidence){ NULL, NULL, false };
+    *evidence = (struct evidence){ nullptr, nullptr, false };
     if (dir < 0) {
         return;
     }
@@ -61,9 +61,9 @@ static void evidence_init(struct evidence *evidence,
     evidence->map = load(dir, MAP, &gabion__cluster_map__descriptor);
     evidence->has_log = faccessat(dir, RAFT_LOG, F_OK, 0) == 0;
     (void)close(dir);
-    if ((evidence->formation != NULL &&
+    if ((evidence->formation != nullptr &&
          evidence->formation->cluster != cluster) ||
-        (evidence->map != NULL && evidence->map->id != cluster)) {
+        (evidence->map != nullptr && evidence->map->id != cluster)) {
         evidence_close(evidence);
     }
 }
@@ -74,9 +74,9 @@ static const Gabion__Founder *find_founder(const struct evidence *evidence,
 {
     const Gabion__Formation *formation = evidence->formation;
 
-    return formation != NULL
+    return formation != nullptr
                ? formation_find(formation->founder, formation->n_founder, node)
-               : NULL;
+               : nullptr;
 }
 
 /* Whether the directory still is that initial member. The formation file has
@@ -86,11 +86,11 @@ static bool is_proven(const struct evidence *evidence,
 {
     const Gabion__ClusterMap *map = evidence->map;
 
-    if (founder == NULL || evidence->formation->joins ||
+    if (founder == nullptr || evidence->formation->joins ||
         (evidence->formation->agreed && !evidence->has_log)) {
         return false;
     }
-    for (size_t i = 0; map != NULL && i < map->n_node; i++) {
+    for (size_t i = 0; map != nullptr && i < map->n_node; i++) {
         if (map->node[i]->id == founder->node) {
             return map->node[i]->incarnation == founder->incarnation;
         }
@@ -111,12 +111,12 @@ static bool exists(const char *dir, const char *name)
 static bool has_only(const char *dir, const char *name, const char *pattern)
 {
     char path[PATH_MAX];
-    struct dirent **entries = NULL;
+    struct dirent **entries = nullptr;
     bool do_all_match;
     int n;
 
     (void)snprintf(path, sizeof path, "%s/%s", dir, name);
-    n = scandir(path, &entries, NULL, NULL);
+    n = scandir(path, &entries, nullptr, nullptr);
     do_all_match = n >= 0 || errno == ENOENT;
     for (int i = 0; i < n; i++) {
         do_all_match &= fnmatch(pattern, entries[i]->d_name, FNM_EXTMATCH) == 0;
@@ -180,11 +180,11 @@ static int remove_if_damaged(int dir,
                              const char *name,
                              const ProtobufCMessageDescriptor *type)
 {
-    ProtobufCMessage *message = NULL;
-    int rc = state_file_load(dir, name, type, &message, NULL);
+    ProtobufCMessage *message = nullptr;
+    int rc = state_file_load(dir, name, type, &message, nullptr);
 
     if (rc == 0) {
-        protobuf_c_message_free_unpacked(message, NULL);
+        protobuf_c_message_free_unpacked(message, nullptr);
     }
     if (!state_file_is_damage(rc)) {
         return 0;
@@ -201,10 +201,11 @@ static int reconcile(struct superblock *superblock,
 {
     const Gabion__Founder *founder = find_founder(evidence, node);
     int dir = superblock_directory(superblock);
-    bool is_founder = founder != NULL && founder->incarnation ==
-                                             superblock_incarnation(superblock);
+    bool is_founder =
+        founder != nullptr &&
+        founder->incarnation == superblock_incarnation(superblock);
 
-    if (evidence->formation == NULL ||
+    if (evidence->formation == nullptr ||
         is_founder != (evidence->formation->joins != 0)) {
         return 0;
     }
@@ -214,7 +215,7 @@ static int reconcile(struct superblock *superblock,
         return superblock_renew(superblock);
     }
     if (evidence->formation->agreed) {
-        return formation_file_leave(dir, NULL);
+        return formation_file_leave(dir, nullptr);
     }
     return unlinkat(dir, FORMATION, 0) == 0 ? 0 : -errno;
 }
@@ -234,12 +235,12 @@ static int repair_files(struct superblock *superblock,
         rc = remove_if_damaged(dir, JOINS, &gabion__join_log__descriptor);
     }
     if (rc == 0 && metadata_lost_has_damaged_marker(superblock)) {
-        rc = metadata_lost_write_marker(superblock, NULL);
+        rc = metadata_lost_write_marker(superblock, nullptr);
     }
     if (rc == 0) {
         rc = reconcile(superblock, evidence, node);
     }
-    if (rc == 0 && evidence->map != NULL) {
+    if (rc == 0 && evidence->map != nullptr) {
         rc = superblock_require_level(superblock, evidence->map->feature_level);
     }
     return rc;
@@ -252,14 +253,14 @@ int data_repair_open(const char *dir,
                      struct errmsg *msg)
 {
     struct superblock_identity identity = { .cluster = cluster, .node = node };
-    struct superblock *superblock = NULL;
+    struct superblock *superblock = nullptr;
     struct errmsg why = { "" };
     struct evidence evidence;
     int rc = superblock_open(dir, cluster, node, &superblock, &why);
 
     evidence_init(&evidence, dir, cluster);
     if ((rc == -EBADMSG || rc == -ENOTEMPTY) &&
-        (evidence.formation != NULL || evidence.map != NULL ||
+        (evidence.formation != nullptr || evidence.map != nullptr ||
          has_never_joined(dir))) {
         rc = rebuild_superblock(dir, &identity, &evidence, &superblock, &why);
     } else if (rc == -EBADMSG) {

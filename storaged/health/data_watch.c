@@ -122,7 +122,7 @@ static const char *check_inodes(struct data_watch *watch)
             return fixed_names[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static bool is_read_due(struct data_watch *watch, size_t index)
@@ -147,7 +147,7 @@ static bool is_read_due(struct data_watch *watch, size_t index)
 static const char *check_state_files(struct data_watch *watch)
 {
     for (size_t i = 0; i < N_STATE_FILES; i++) {
-        ProtobufCMessage *message = NULL;
+        ProtobufCMessage *message = nullptr;
         uint64_t version = 0;
         int rc;
 
@@ -156,10 +156,10 @@ static const char *check_state_files(struct data_watch *watch)
         }
         rc = state_file_load(superblock_directory(watch->superblock),
                              state_files[i].name, state_files[i].type, &message,
-                             NULL);
+                             nullptr);
         if (rc == 0) {
             version = state_files[i].version(message);
-            protobuf_c_message_free_unpacked(message, NULL);
+            protobuf_c_message_free_unpacked(message, nullptr);
         } else if (rc != -ENOENT) {
             version = watch->versions[i];
         }
@@ -172,7 +172,7 @@ static const char *check_state_files(struct data_watch *watch)
     if (metadata_lost_has_damaged_marker(watch->superblock)) {
         return "founded";
     }
-    return superblock_has_changed(watch->superblock) ? "superblock" : NULL;
+    return superblock_has_changed(watch->superblock) ? "superblock" : nullptr;
 }
 
 static bool has_room(const struct data_watch *watch)
@@ -190,10 +190,10 @@ static enum data_fault check_files(struct data_watch *watch, struct errmsg *msg)
     const char *name = check_inodes(watch);
     int rc;
 
-    if (name == NULL) {
+    if (name == nullptr) {
         name = check_state_files(watch);
     }
-    if (name != NULL) {
+    if (name != nullptr) {
         errmsg_set(msg, "%s/%s was removed, replaced or damaged", watch->dir,
                    name);
         return DATA_FAULT_DAMAGE;
@@ -223,7 +223,8 @@ static int run_metered(struct disk_probe *probe,
 
 struct disk_meter *data_watch_meter(struct data_watch *watch, size_t index)
 {
-    return watch->meters[index].path[0] != '\0' ? &watch->meters[index] : NULL;
+    return watch->meters[index].path[0] != '\0' ? &watch->meters[index]
+                                                : nullptr;
 }
 
 /* Probe the directory, and those below it that are on other filesystems.
@@ -242,8 +243,8 @@ static int probe_disks(const char *dir,
 
         if (i == 0 || (inode.exists && inode.device != top.device)) {
             join(dir, fixed_names[i], path);
-            rc = meters != NULL ? run_metered(&probes[i], &meters[i], path)
-                                : disk_probe_run(&probes[i], path);
+            rc = meters != nullptr ? run_metered(&probes[i], &meters[i], path)
+                                   : disk_probe_run(&probes[i], path);
         }
         if (rc != 0) {
             errmsg_set(msg, "%s cannot be written and read: %s",
@@ -261,7 +262,7 @@ int data_watch_probe(const char *dir, struct errmsg *msg)
     for (size_t i = 0; i < N_DISKS; i++) {
         disk_probe_init(&probes[i]);
     }
-    rc = probe_disks(dir, probes, NULL, msg);
+    rc = probe_disks(dir, probes, nullptr, msg);
     for (size_t i = 0; i < N_DISKS; i++) {
         disk_probe_close(&probes[i]);
     }
@@ -339,14 +340,14 @@ int data_watch_new(const char *dir,
 {
     struct data_watch *watch = calloc(1, sizeof *watch);
 
-    if (watch == NULL) {
+    if (watch == nullptr) {
         return -ENOMEM;
     }
     for (size_t i = 0; i < N_DISKS; i++) {
         disk_probe_init(&watch->probes[i]);
     }
     watch->dir = strdup(dir);
-    if (watch->dir == NULL) {
+    if (watch->dir == nullptr) {
         data_watch_free(watch);
         return -ENOMEM;
     }
@@ -368,7 +369,7 @@ int data_watch_new(const char *dir,
 
 void data_watch_free(struct data_watch *watch)
 {
-    if (watch == NULL) {
+    if (watch == nullptr) {
         return;
     }
     for (size_t i = 0; i < N_DISKS; i++) {

@@ -51,7 +51,7 @@ static bool read_numbers(const char *dir,
 
     (void)snprintf(text, sizeof text, "%s/%s", dir, name);
     file = fopen(text, "re");
-    if (file == NULL) {
+    if (file == nullptr) {
         return false;
     }
     text[fread(text, 1, sizeof text - 1, file)] = '\0';
@@ -76,7 +76,7 @@ static bool descend(char device[PATH_MAX])
     (void)snprintf(path, sizeof path, "%s/%s", device,
                    is_found ? ".." : "slaves/*");
     /* NOLINTNEXTLINE(concurrency-mt-unsafe): only GLOB_TILDE is unsafe */
-    is_found = glob(path, 0, NULL, &slaves) == 0;
+    is_found = glob(path, 0, nullptr, &slaves) == 0;
     if (is_found) {
         (void)snprintf(device, PATH_MAX, "%s", slaves.gl_pathv[0]);
     }
@@ -90,7 +90,7 @@ void disk_meter_init(struct disk_meter *meter, const char *dir)
     dev_t device = stat(dir, &status) == 0 ? status.st_dev : 0;
 
     memset(meter, 0, sizeof *meter);
-    if (realpath(dir, meter->path) == NULL) {
+    if (realpath(dir, meter->path) == nullptr) {
         (void)snprintf(meter->path, sizeof meter->path, "%s", dir);
     }
     for (size_t i = 0; i < 2; i++) {
@@ -110,7 +110,7 @@ static dev_t find_source(const char *dir)
     struct stat status;
     char path[PATH_MAX];
 
-    return realpath(dir, path) != NULL &&
+    return realpath(dir, path) != nullptr &&
                    mountpoint_find_around(path, &mount) == 0 &&
                    mount.source[0] == '/' && stat(mount.source, &status) == 0 &&
                    S_ISBLK(status.st_mode)

@@ -61,7 +61,7 @@ int disk_monitor_new(const struct disk_monitor_config *config,
     struct disk_monitor *monitor = calloc(1, sizeof *monitor);
     int rc;
 
-    if (monitor == NULL) {
+    if (monitor == nullptr) {
         return -ENOMEM;
     }
     monitor->config = *config;
@@ -77,7 +77,7 @@ int disk_monitor_new(const struct disk_monitor_config *config,
 
 void disk_monitor_free(struct disk_monitor *monitor)
 {
-    if (monitor != NULL) {
+    if (monitor != nullptr) {
         worker_stop(&monitor->worker);
         free(monitor);
     }

@@ -29,7 +29,7 @@ static void cut_to_parent(char path[PATH_MAX])
 {
     char *slash = strrchr(path, '/');
 
-    if (slash == NULL) {
+    if (slash == nullptr) {
         (void)snprintf(path, PATH_MAX, ".");
     } else {
         slash[slash == path] = '\0';
@@ -44,7 +44,7 @@ static int find_mount_point(const char *path, char ret_top[PATH_MAX])
     struct stat own;
     struct stat above;
 
-    if (realpath(path, ret_top) == NULL || stat(ret_top, &own) != 0) {
+    if (realpath(path, ret_top) == nullptr || stat(ret_top, &own) != 0) {
         return -errno;
     }
     while (strcmp(ret_top, "/") != 0) {
@@ -69,7 +69,7 @@ static bool read_value(FILE *file, const char *key, char ret_value[PATH_MAX])
     size_t skip = strlen(key);
     size_t length;
 
-    if (fgets(line, sizeof line, file) == NULL ||
+    if (fgets(line, sizeof line, file) == nullptr ||
         strncmp(line, key, skip) != 0) {
         return false;
     }
@@ -88,7 +88,7 @@ static int load(const char *record, struct content *ret_content)
     FILE *file = fopen(record, "re");
     bool is_valid;
 
-    if (file == NULL) {
+    if (file == nullptr) {
         return -errno;
     }
     is_valid = read_value(file, DATA_KEY, ret_content->data) &&
@@ -105,7 +105,7 @@ static bool applies(const struct content *content, const char *data)
     char real[PATH_MAX];
     char top[PATH_MAX];
 
-    if (realpath(data, real) == NULL || find_mount_point(data, top) != 0) {
+    if (realpath(data, real) == nullptr || find_mount_point(data, top) != 0) {
         return is_same;
     }
     return path_is_within(real, content->mount_point) ||
@@ -181,7 +181,7 @@ int mount_record_update(const char *record,
     if (rc == 0) {
         dir = fd_open_parent(record);
         rc = dir >= 0
-                 ? store(dir, slash != NULL ? slash + 1 : record, data, top)
+                 ? store(dir, slash != nullptr ? slash + 1 : record, data, top)
                  : dir;
     }
     if (dir >= 0) {

@@ -78,7 +78,7 @@ void pace_peers_choose(struct pace_peers *peers,
     size_t n = map->n_nodes;
 
     peers->n = 0;
-    if (own == NULL ||
+    if (own == nullptr ||
         rpc_client_node(peers->rpc, self, own->address, &peers->self) != 0) {
         return;
     }
@@ -112,7 +112,7 @@ static struct rpc_call prepare(const Gabion__GaugeRequest *request,
 double pace_peers_median(const struct pace_peers *peers)
 {
     struct rpc_queue *queue = rpc_client_thread_queue(peers->rpc);
-    size_t n_calls = queue != NULL ? peers->n : 0;
+    size_t n_calls = queue != nullptr ? peers->n : 0;
     struct rpc_call calls[PACE_PEERS_MAX];
     double figures[PACE_PEERS_MAX];
     size_t n = 0;
@@ -148,14 +148,15 @@ static double count_traffic(void)
     char line[512];
     double bytes = 0;
 
-    if (file == NULL) {
+    if (file == nullptr) {
         return 0;
     }
-    while (fgets(line, sizeof line, file) != NULL) {
-        char *next = strstr(line, " lo:") == NULL ? strchr(line, ':') : NULL;
+    while (fgets(line, sizeof line, file) != nullptr) {
+        char *next =
+            strstr(line, " lo:") == nullptr ? strchr(line, ':') : nullptr;
 
-        for (int i = 0; next != NULL && *next != '\0' && i <= SENT_BYTES_FIELD;
-             i++) {
+        for (int i = 0;
+             next != nullptr && *next != '\0' && i <= SENT_BYTES_FIELD; i++) {
             double number = (double)strtoull(next + 1, &next, 10);
 
             bytes += i == 0 || i == SENT_BYTES_FIELD ? number : 0;

@@ -131,7 +131,7 @@ static void expire_neighbours_locked(struct pace_watch *watch, int64_t now_ms)
 
         if (part->node != 0 && now_ms - part->noted_ms >= REPORT_MS &&
             (path_watch_find(watch->config.rpc, part->node, &is_sound) ==
-                 NULL ||
+                 nullptr ||
              is_sound)) {
             *part = (struct part){ 0 };
         }
@@ -179,7 +179,7 @@ static void write_part(FILE *page,
         { "peer", id }, { "host", host }, { "part", part }, { "path", path }
     };
 
-    if (node != NULL) {
+    if (node != nullptr) {
         (void)snprintf(id, sizeof id, "%" PRIu32, node->id);
         rpc_address_host(node->address, host);
         metric_sample(page, SLOW_METRIC, labels, 4, is_slow);
@@ -219,7 +219,7 @@ static void handle_gauge(struct rpc_request *rpc, void *context)
 
     if (request->cluster != watch->config.cluster) {
         reply.error = ESTALE;
-        rpc_reply(rpc, &reply.base, NULL, 0, 0);
+        rpc_reply(rpc, &reply.base, nullptr, 0, 0);
         return;
     }
     (void)pthread_mutex_lock(&watch->lock);
@@ -234,7 +234,7 @@ static void handle_gauge(struct rpc_request *rpc, void *context)
         watch->is_test_requested = true;
         worker_wake(&watch->link_worker);
     }
-    rpc_reply(rpc, &reply.base, request->echo ? watch->ballast : NULL, 0,
+    rpc_reply(rpc, &reply.base, request->echo ? watch->ballast : nullptr, 0,
               request->echo ? PACE_ECHO_SIZE : 0);
 }
 
@@ -312,14 +312,14 @@ static void report_link(struct pace_watch *watch)
 static int64_t check_disks(void *context)
 {
     struct pace_watch *watch = context;
-    ProtobufCBinaryData path = { 0, NULL };
+    ProtobufCBinaryData path = { 0, nullptr };
     int64_t now_ms = clock_mono_ms();
     double slowness = 0;
 
     for (size_t i = 0; i < DATA_WATCH_DISKS_MAX; i++) {
         struct disk_meter *meter = data_watch_meter(watch->config.disks, i);
 
-        if (meter != NULL &&
+        if (meter != nullptr &&
             check_disk(watch, meter, &watch->disks[i], now_ms)) {
             path = path_of(meter);
         }
@@ -392,7 +392,7 @@ static int64_t check_link(void *context)
         log_info("network link is no longer slow");
     }
     publish(watch, OWN_LINK, watch->is_link_slow,
-            (ProtobufCBinaryData){ 0, NULL });
+            (ProtobufCBinaryData){ 0, nullptr });
     end_ms = clock_mono_ms();
     watch->rested_ms = end_ms + LINK_REST_MS;
     if (watch->is_link_slow || sample.echo_ms < 2 * sample.others_ms) {
@@ -408,15 +408,15 @@ int pace_watch_new(const struct pace_watch_config *config,
 {
     struct pace_watch *watch = calloc(1, sizeof *watch);
 
-    if (watch == NULL) {
+    if (watch == nullptr) {
         return -ENOMEM;
     }
-    (void)pthread_mutex_init(&watch->lock, NULL);
+    (void)pthread_mutex_init(&watch->lock, nullptr);
     watch->config = *config;
     watch->echo_ms = PACE_UNKNOWN;
     watch->own = path_watch_own_pace(config->rpc);
     watch->ballast = buf_new(PACE_ECHO_SIZE);
-    if (watch->own == NULL || watch->ballast == NULL) {
+    if (watch->own == nullptr || watch->ballast == nullptr) {
         pace_watch_free(watch);
         return -ENOMEM;
     }
@@ -445,7 +445,7 @@ void pace_watch_stop(struct pace_watch *watch)
 
 void pace_watch_free(struct pace_watch *watch)
 {
-    if (watch != NULL) {
+    if (watch != nullptr) {
         buf_unref(watch->ballast);
         (void)pthread_mutex_destroy(&watch->lock);
         free(watch);

@@ -27,12 +27,12 @@ struct restart restart_inherit(void)
     struct restart restart = { 0 };
     char *end;
 
-    if (text == NULL) {
+    if (text == nullptr) {
         return restart;
     }
     restart.delay_ms = strtoll(text, &end, 10);
     restart.not_before_ms = strtoll(end, &end, 10);
-    restart.is_outage = strtol(end, NULL, 10) != 0;
+    restart.is_outage = strtol(end, nullptr, 10) != 0;
     (void)unsetenv(VARIABLE); /* NOLINT: there is one thread */
     /* The kernel has named the process after /proc/self/exe. */
     (void)prctl(PR_SET_NAME, program_invocation_short_name);
@@ -60,7 +60,7 @@ static void visit_descriptors(void (*visit)(int fd))
     LOCAL_DIR(dir, AT_FDCWD, "/proc/self/fd");
 
     while (local_dir_next(&dir)) {
-        long fd = strtol(dir.name, NULL, 10);
+        long fd = strtol(dir.name, nullptr, 10);
 
         if (fd > STDERR_FILENO) {
             visit((int)fd);
@@ -97,11 +97,11 @@ int restart_exec(const struct restart *restart, char *const *argv)
     size_t n = 0;
     int rc;
 
-    while (environ[n] != NULL) {
+    while (environ[n] != nullptr) {
         n++;
     }
     variables = calloc(n + 2, sizeof *variables);
-    if (variables == NULL) {
+    if (variables == nullptr) {
         return -ENOMEM;
     }
     memcpy(variables, environ, n * sizeof *variables);

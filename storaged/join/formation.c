@@ -62,7 +62,7 @@ static int find_state(const Gabion__Formation *choice,
                       struct formation_list *ret_list)
 {
     *ret_state = FORMATION_WAITING;
-    if (choice == NULL || !choice->agreed) {
+    if (choice == nullptr || !choice->agreed) {
         return 0;
     }
     *ret_state = choice->joins ? FORMATION_JOINING : FORMATION_FORMED;
@@ -74,7 +74,7 @@ static int find_state(const Gabion__Formation *choice,
             ret_list->created_ns = started_ns;
         }
     }
-    return cluster_map_decode(choice->map, &ret_list->map, NULL);
+    return cluster_map_decode(choice->map, &ret_list->map, nullptr);
 }
 
 /* Save a new choice, or the modified current one, and then publish it. On
@@ -84,11 +84,11 @@ static bool save_choice(struct formation *formation, Gabion__Formation *choice)
 {
     Gabion__Formation *old = formation->choice;
     enum formation_state state = FORMATION_WAITING;
-    struct formation_list list = { NULL, 0 };
-    int rc = choice != NULL ? find_state(choice, &state, &list) : -ENOMEM;
+    struct formation_list list = { nullptr, 0 };
+    int rc = choice != nullptr ? find_state(choice, &state, &list) : -ENOMEM;
 
     /* The others use the level as soon as all have published their choice. */
-    if (rc == 0 && !choice->agreed && choice->map != NULL) {
+    if (rc == 0 && !choice->agreed && choice->map != nullptr) {
         rc = superblock_require_level(formation->superblock,
                                       choice->map->feature_level);
     }
@@ -100,7 +100,7 @@ static bool save_choice(struct formation *formation, Gabion__Formation *choice)
                   formation->dir, err_text(rc));
         cluster_map_unref(list.map);
         if (choice != old) {
-            gabion__formation__free_unpacked(choice, NULL);
+            gabion__formation__free_unpacked(choice, nullptr);
         }
         return false;
     }
@@ -110,7 +110,7 @@ static bool save_choice(struct formation *formation, Gabion__Formation *choice)
     formation->list = list;
     (void)pthread_mutex_unlock(&formation->lock);
     if (old != choice) {
-        gabion__formation__free_unpacked(old, NULL);
+        gabion__formation__free_unpacked(old, nullptr);
     }
     return true;
 }
@@ -135,7 +135,7 @@ static enum problem adopt(struct formation *formation,
 {
     Gabion__Formation *choice;
 
-    if (reply->formation == NULL) {
+    if (reply->formation == nullptr) {
         formation->round.source = reply->self->node;
         return NO_CHOICE;
     }
@@ -143,7 +143,7 @@ static enum problem adopt(struct formation *formation,
         return FOREIGN;
     }
     choice = formation_copy(reply->formation);
-    if (choice != NULL) {
+    if (choice != nullptr) {
         choice->joins = joins;
     }
     if (!save_choice(formation, choice)) {
@@ -198,17 +198,18 @@ static void handle_hello(struct rpc_request *rpc, void *context)
     if (reply.error == 0) {
         reply.self = &self;
         reply.conf = formation->conf;
-        reply.by_host = formation->choice == NULL || formation->choice->by_host;
+        reply.by_host =
+            formation->choice == nullptr || formation->choice->by_host;
         reply.feature_level = FEATURE_LEVEL_MAX;
     }
-    if (reply.error == 0 && formation->choice != NULL) {
+    if (reply.error == 0 && formation->choice != nullptr) {
         reply.feature_level = formation->choice->map->feature_level;
         reply.chosen = formation->choice->founder;
         reply.n_chosen = formation->choice->n_founder;
         reply.agreed = formation->state != FORMATION_WAITING;
-        reply.formation = request->joins ? formation->choice : NULL;
+        reply.formation = request->joins ? formation->choice : nullptr;
     }
-    rpc_reply(rpc, &reply.base, NULL, 0, 0); /* packs the list */
+    rpc_reply(rpc, &reply.base, nullptr, 0, 0); /* packs the list */
 }
 
 /* ------------------------------------------------------------------ replies */
@@ -228,10 +229,10 @@ static enum problem take_agreement(struct formation *formation,
     const Gabion__Founder *self =
         formation_find(reply->chosen, reply->n_chosen, formation->self.node);
 
-    if (self == NULL || self->incarnation != formation->self.incarnation) {
+    if (self == nullptr || self->incarnation != formation->self.incarnation) {
         return adopt(formation, reply, true);
     }
-    if (formation->choice == NULL) {
+    if (formation->choice == nullptr) {
         return adopt(formation, reply, false);
     }
     if (!is_same_choice(formation->choice, reply)) {
@@ -249,11 +250,11 @@ static enum problem compare_choice(const struct formation *formation,
     const Gabion__Formation *choice = formation->choice;
     const Gabion__Founder *founder;
 
-    if (choice == NULL) {
+    if (choice == nullptr) {
         founder = formation_find(reply->chosen, reply->n_chosen,
                                  formation->self.node);
         return reply->n_chosen == 0 ||
-                       (founder != NULL &&
+                       (founder != nullptr &&
                         founder->incarnation == formation->self.incarnation)
                    ? NO_PROBLEM
                    : OTHER_CHOICE;
@@ -263,7 +264,8 @@ static enum problem compare_choice(const struct formation *formation,
         return peer->has_chosen_ours ? NO_PROBLEM : OTHER_CHOICE;
     }
     founder = formation_find(choice->founder, choice->n_founder, peer->node);
-    return founder != NULL && founder->incarnation == peer->founder.incarnation
+    return founder != nullptr &&
+                   founder->incarnation == peer->founder.incarnation
                ? NO_CHOICE
                : OTHER_CHOICE;
 }
@@ -275,7 +277,7 @@ static enum problem copy_choice(struct formation *formation,
 {
     Gabion__Formation *choice;
 
-    if (reply->formation == NULL) {
+    if (reply->formation == nullptr) {
         formation->round.source = reply->self->node;
         return NO_CHOICE;
     }
@@ -284,7 +286,7 @@ static enum problem copy_choice(struct formation *formation,
         return FOREIGN;
     }
     choice = formation_copy(reply->formation);
-    if (choice != NULL) {
+    if (choice != nullptr) {
         choice->agreed = false;
     }
     return save_choice(formation, choice) ? NO_PROBLEM : NO_CHOICE;
@@ -297,8 +299,8 @@ static enum problem take_choice(struct formation *formation,
 {
     enum problem problem = compare_choice(formation, peer, reply);
 
-    return problem == NO_PROBLEM && formation->round.parent != NULL &&
-                   formation->choice == NULL && reply->n_chosen > 0
+    return problem == NO_PROBLEM && formation->round.parent != nullptr &&
+                   formation->choice == nullptr && reply->n_chosen > 0
                ? copy_choice(formation, reply)
                : problem;
 }
@@ -309,7 +311,7 @@ static enum problem classify_reply(struct formation *formation,
 {
     const Gabion__Founder *self = reply->self;
 
-    if (reply->error != 0 || self == NULL ||
+    if (reply->error != 0 || self == nullptr ||
         !formation_is_valid_list(&reply->self, 1) ||
         (reply->n_chosen > 0 &&
          !formation_is_valid_list(reply->chosen, reply->n_chosen))) {
@@ -325,7 +327,7 @@ static enum problem classify_reply(struct formation *formation,
     if (reply->agreed && reply->n_chosen > 0) {
         return take_agreement(formation, reply);
     }
-    if (reply->conf != formation->conf && formation->choice == NULL) {
+    if (reply->conf != formation->conf && formation->choice == nullptr) {
         return OTHER_CONF;
     }
     peer->founder = (struct initial_member){ .node = self->node,
@@ -361,7 +363,7 @@ static void classify_peer(struct formation *formation, struct peer *peer)
         peer->founder = formation->self;
         peer->by_host = true;
         peer->feature_level = FEATURE_LEVEL_MAX;
-        peer->has_chosen_ours = formation->choice != NULL;
+        peer->has_chosen_ours = formation->choice != nullptr;
     }
 }
 
@@ -373,7 +375,7 @@ static void choose(struct formation *formation)
     Gabion__Formation *choice;
     bool by_host = true;
 
-    if (founders == NULL) {
+    if (founders == nullptr) {
         return;
     }
     for (size_t i = 0; i < n; i++) {
@@ -382,7 +384,7 @@ static void choose(struct formation *formation)
         level = MIN(level, formation->round.peers[i].feature_level);
     }
     choice = formation_choice_new(formation->map, founders, by_host);
-    if (choice != NULL) {
+    if (choice != nullptr) {
         choice->map->feature_level = level;
     }
     if (save_choice(formation, choice)) {
@@ -395,7 +397,7 @@ static void choose(struct formation *formation)
  */
 static void conclude(struct formation *formation)
 {
-    bool have_all_chosen = formation->choice != NULL;
+    bool have_all_chosen = formation->choice != nullptr;
 
     for (size_t i = 0; i < formation->map->n_nodes; i++) {
         have_all_chosen =
@@ -403,7 +405,7 @@ static void conclude(struct formation *formation)
     }
     if (have_all_chosen) {
         agree(formation);
-    } else if (formation->choice == NULL && formation->n_waited_for == 0 &&
+    } else if (formation->choice == nullptr && formation->n_waited_for == 0 &&
                formation_round_confirm(&formation->round)) {
         choose(formation);
     }
@@ -483,7 +485,7 @@ static void log_progress(struct formation *formation)
             log_problem(formation, peer);
         }
     }
-    if (formation->round.parent != NULL && now_ms >= formation->remind_ms) {
+    if (formation->round.parent != nullptr && now_ms >= formation->remind_ms) {
         formation->remind_ms = now_ms + REMIND_MS;
         log_info("waiting for nodes to form the cluster: the log of the first "
                  "node lists them node=%" PRIu32,
@@ -510,7 +512,7 @@ static int64_t run_round(void *context)
     if (formation->state != FORMATION_WAITING) {
         return WORKER_NO_TIMER;
     }
-    if (queue == NULL) {
+    if (queue == nullptr) {
         return BACKOFF_MAX_MS;
     }
     formation_round_run(&formation->round, queue, &formation->worker);
@@ -529,7 +531,7 @@ static int64_t run_round(void *context)
             formation->round.peers[i].problem != NO_PROBLEM;
     }
     if (formation->state == FORMATION_WAITING &&
-        formation->round.parent == NULL) {
+        formation->round.parent == nullptr) {
         conclude(formation);
     }
     if (formation->state != FORMATION_WAITING) {
@@ -540,7 +542,7 @@ static int64_t run_round(void *context)
     }
     log_progress(formation);
     if ((formation->n_waited_for != n_before &&
-         formation->round.parent == NULL) ||
+         formation->round.parent == nullptr) ||
 
         formation->choice != choice_before) {
         formation->backoff_ms = 0;
@@ -560,18 +562,18 @@ static int sum_map(const struct cluster_map *map, uint32_t *ret_sum)
     size_t size;
     uint8_t *bytes;
 
-    if (message == NULL) {
+    if (message == nullptr) {
         return -ENOMEM;
     }
     size = gabion__cluster_map__get_packed_size(message);
     bytes = malloc(size);
-    if (bytes != NULL) {
+    if (bytes != nullptr) {
         (void)gabion__cluster_map__pack(message, bytes);
         *ret_sum = checksum_crc32c(bytes, size);
     }
-    gabion__cluster_map__free_unpacked(message, NULL);
+    gabion__cluster_map__free_unpacked(message, nullptr);
     free(bytes);
-    return bytes != NULL ? 0 : -ENOMEM;
+    return bytes != nullptr ? 0 : -ENOMEM;
 }
 
 static void fill_request(struct formation *formation)
@@ -585,8 +587,9 @@ static void fill_request(struct formation *formation)
 
 static int make_parts(struct formation *formation, struct errmsg *msg)
 {
-    int rc = formation->dir != NULL ? sum_map(formation->map, &formation->conf)
-                                    : -ENOMEM;
+    int rc = formation->dir != nullptr
+                 ? sum_map(formation->map, &formation->conf)
+                 : -ENOMEM;
 
     if (rc == 0) {
         rc = formation_file_load(formation->dir, formation->map->id,
@@ -609,7 +612,7 @@ int formation_new(const struct formation_config *config,
     struct formation *formation = calloc(1, sizeof *formation);
     int rc;
 
-    if (formation == NULL) {
+    if (formation == nullptr) {
         return -ENOMEM;
     }
     formation->self =
@@ -623,7 +626,7 @@ int formation_new(const struct formation_config *config,
     formation->done = config->done;
     formation->context = config->context;
     formation->backoff_ms = BACKOFF_MIN_MS;
-    (void)pthread_mutex_init(&formation->lock, NULL);
+    (void)pthread_mutex_init(&formation->lock, nullptr);
     fill_request(formation);
     rc = make_parts(formation, msg);
     if (rc != 0) {
@@ -636,12 +639,12 @@ int formation_new(const struct formation_config *config,
 
 void formation_free(struct formation *formation)
 {
-    if (formation == NULL) {
+    if (formation == nullptr) {
         return;
     }
     formation_round_close(&formation->round);
     cluster_map_unref(formation->list.map);
-    gabion__formation__free_unpacked(formation->choice, NULL);
+    gabion__formation__free_unpacked(formation->choice, nullptr);
     (void)pthread_mutex_destroy(&formation->lock);
     cluster_map_unref(formation->map);
     free(formation->dir);
@@ -670,7 +673,7 @@ enum formation_state formation_state(struct formation *formation)
 const struct formation_list *formation_get_list(struct formation *formation)
 {
     return formation_state(formation) != FORMATION_WAITING ? &formation->list
-                                                           : NULL;
+                                                           : nullptr;
 }
 
 void formation_bind(struct formation *formation, struct rpc_bindings *bindings)

@@ -18,13 +18,13 @@ static int add_founders(Gabion__Formation *choice,
                         size_t n)
 {
     choice->founder = calloc(n, sizeof(void *));
-    if (choice->founder == NULL) {
+    if (choice->founder == nullptr) {
         return -ENOMEM;
     }
     for (size_t i = 0; i < n; i++) {
         Gabion__Founder *founder = malloc(sizeof *founder);
 
-        if (founder == NULL) {
+        if (founder == nullptr) {
             return -ENOMEM;
         }
         gabion__founder__init(founder);
@@ -45,7 +45,7 @@ static int number_replicas(Gabion__Formation *choice)
         free(shard->replica_id);
         shard->n_replica_id = 0;
         shard->replica_id = calloc(shard->n_replica, sizeof *shard->replica_id);
-        if (shard->replica_id == NULL) {
+        if (shard->replica_id == nullptr) {
             return -ENOMEM;
         }
         shard->n_replica_id = shard->n_replica;
@@ -65,19 +65,19 @@ Gabion__Formation *formation_choice_new(const struct cluster_map *map,
 {
     Gabion__Formation *choice = malloc(sizeof *choice);
 
-    if (choice == NULL) {
-        return NULL;
+    if (choice == nullptr) {
+        return nullptr;
     }
     gabion__formation__init(choice);
     choice->cluster = map->id;
     choice->by_host = by_host;
     choice->map = cluster_map_encode(map);
-    if (choice->map == NULL ||
+    if (choice->map == nullptr ||
         (by_host && failure_domain_place_new(choice->map) != 0) ||
         add_founders(choice, founders, map->n_nodes) != 0 ||
         number_replicas(choice) != 0) {
-        gabion__formation__free_unpacked(choice, NULL);
-        return NULL;
+        gabion__formation__free_unpacked(choice, nullptr);
+        return nullptr;
     }
     /* Newer than the map of cluster.conf, which nodes have served until now. */
     choice->map->version = map->version + 1;
@@ -95,11 +95,11 @@ Gabion__Formation *formation_copy(const Gabion__Formation *formation)
 {
     size_t size = gabion__formation__get_packed_size(formation);
     uint8_t *bytes = malloc(size);
-    Gabion__Formation *copy = NULL;
+    Gabion__Formation *copy = nullptr;
 
-    if (bytes != NULL) {
+    if (bytes != nullptr) {
         (void)gabion__formation__pack(formation, bytes);
-        copy = gabion__formation__unpack(NULL, size, bytes);
+        copy = gabion__formation__unpack(nullptr, size, bytes);
         free(bytes);
     }
     return copy;
@@ -141,7 +141,7 @@ const Gabion__Founder *formation_find(Gabion__Founder *const *list,
             return list[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* -------------------------------------------------------------------- file */
@@ -153,7 +153,7 @@ int formation_file_save(const char *dir, const Gabion__Formation *choice)
 
 int formation_file_leave(int dir, struct errmsg *msg)
 {
-    ProtobufCMessage *message = NULL;
+    ProtobufCMessage *message = nullptr;
     int rc = state_file_load(dir, NAME, &gabion__formation__descriptor,
                              &message, msg);
 
@@ -161,7 +161,7 @@ int formation_file_leave(int dir, struct errmsg *msg)
         ((Gabion__Formation *)message)->joins = true;
         ((Gabion__Formation *)message)->agreed = true;
         rc = state_file_save(dir, NAME, message);
-        protobuf_c_message_free_unpacked(message, NULL);
+        protobuf_c_message_free_unpacked(message, nullptr);
     }
     return rc == -ENOENT ? 0 : rc;
 }
@@ -171,9 +171,9 @@ int formation_file_restore(const char *dir,
                            int64_t created_ns)
 {
     struct initial_member founders[PLACEMENT_NODES_MAX];
-    struct cluster_map *map = NULL;
+    struct cluster_map *map = nullptr;
     Gabion__Formation *choice;
-    int rc = cluster_map_decode(message, &map, NULL);
+    int rc = cluster_map_decode(message, &map, nullptr);
 
     if (rc != 0) {
         return rc;
@@ -187,7 +187,7 @@ int formation_file_restore(const char *dir,
     }
     choice = formation_choice_new(map, founders, false);
     cluster_map_unref(map);
-    if (choice == NULL) {
+    if (choice == nullptr) {
         return -ENOMEM;
     }
     choice->agreed = true;
@@ -195,16 +195,16 @@ int formation_file_restore(const char *dir,
     choice->map->version = 2; /* as that of every first map */
     choice->map->feature_level = FEATURE_LEVEL_FLOOR;
     rc = formation_file_save(dir, choice);
-    gabion__formation__free_unpacked(choice, NULL);
+    gabion__formation__free_unpacked(choice, nullptr);
     return rc;
 }
 
 /* Whether the map is the one that the founders start with. */
 static bool is_map_of(const Gabion__Formation *choice)
 {
-    struct cluster_map *map = NULL;
-    bool is_right = choice->map != NULL &&
-                    cluster_map_decode(choice->map, &map, NULL) == 0 &&
+    struct cluster_map *map = nullptr;
+    bool is_right = choice->map != nullptr &&
+                    cluster_map_decode(choice->map, &map, nullptr) == 0 &&
                     map->id == choice->cluster &&
                     map->n_nodes == choice->n_founder;
 
@@ -235,7 +235,7 @@ static int check_choice(const Gabion__Formation *choice,
 {
     const Gabion__Founder *found =
         formation_find(choice->founder, choice->n_founder, self->node);
-    bool is_founder = found != NULL &&
+    bool is_founder = found != nullptr &&
                       found->incarnation == self->incarnation &&
                       found->started_ns == self->started_ns;
 
@@ -255,7 +255,7 @@ bool formation_may_choose(const Gabion__Formation *formation,
                           const struct initial_member *self)
 {
     return !formation->joins &&
-           check_choice(formation, cluster, self, NULL) == 0;
+           check_choice(formation, cluster, self, nullptr) == 0;
 }
 
 int formation_file_load(const char *dir,
@@ -264,12 +264,12 @@ int formation_file_load(const char *dir,
                         Gabion__Formation **ret_choice,
                         struct errmsg *msg)
 {
-    ProtobufCMessage *message = NULL;
+    ProtobufCMessage *message = nullptr;
     struct errmsg why = { "" };
     int rc = state_file_load_in(dir, NAME, &gabion__formation__descriptor,
                                 &message, &why);
 
-    *ret_choice = NULL;
+    *ret_choice = nullptr;
     if (rc == -ENOENT) {
         return 0;
     }
@@ -279,7 +279,7 @@ int formation_file_load(const char *dir,
     if (rc != 0) {
         errmsg_set(msg, "%s/%s: %s", dir, NAME,
                    why.text[0] != '\0' ? why.text : err_text(rc));
-        protobuf_c_message_free_unpacked(message, NULL);
+        protobuf_c_message_free_unpacked(message, nullptr);
         return rc;
     }
     *ret_choice = (Gabion__Formation *)message;

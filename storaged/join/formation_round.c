@@ -53,7 +53,7 @@ static void select_peers(struct formation_round *round)
             !is_large || peer->node == round->source ||
             (peer->node == round->request.node && peer->problem != NO_PROBLEM);
     }
-    if (round->parent != NULL) {
+    if (round->parent != nullptr) {
         select_parent(round);
     } else if (is_large) {
         select_missing(round);
@@ -136,7 +136,7 @@ int formation_round_init(struct formation_round *round,
     const struct cluster_node *parent = topology_parent(map, self, 0);
 
     round->peers = calloc(map->n_nodes, sizeof *round->peers);
-    if (round->peers == NULL) {
+    if (round->peers == nullptr) {
         return -ENOMEM;
     }
     round->rpc = rpc;
@@ -146,7 +146,8 @@ int formation_round_init(struct formation_round *round,
         round->peers[i].node = map->nodes[i].id;
     }
     if (topology_is_large(map) && self != map->nodes[0].id) {
-        round->parent = &round->peers[parent != NULL ? parent - map->nodes : 0];
+        round->parent =
+            &round->peers[parent != nullptr ? parent - map->nodes : 0];
     }
     formation_round_restart(round);
     return 0;
@@ -155,5 +156,5 @@ int formation_round_init(struct formation_round *round,
 void formation_round_close(struct formation_round *round)
 {
     free(round->peers);
-    round->peers = round->parent = NULL;
+    round->peers = round->parent = nullptr;
 }

@@ -33,11 +33,11 @@ int join_log_open(const char *dir,
                   struct errmsg *msg)
 {
     struct join_log *log = calloc(1, sizeof *log);
-    ProtobufCMessage *file = NULL;
+    ProtobufCMessage *file = nullptr;
     struct errmsg why = { "" };
     int rc;
 
-    if (log == NULL) {
+    if (log == nullptr) {
         return -ENOMEM;
     }
     log->dir = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -51,9 +51,9 @@ int join_log_open(const char *dir,
         join_log_close(log);
         return rc;
     }
-    if (file != NULL) {
+    if (file != nullptr) {
         take_file(log, (const Gabion__JoinLog *)file);
-        protobuf_c_message_free_unpacked(file, NULL);
+        protobuf_c_message_free_unpacked(file, nullptr);
     }
     *ret_log = log;
     return 0;
@@ -61,7 +61,7 @@ int join_log_open(const char *dir,
 
 void join_log_close(struct join_log *log)
 {
-    if (log != NULL) {
+    if (log != nullptr) {
         if (log->dir >= 0) {
             (void)close(log->dir);
         }

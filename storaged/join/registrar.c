@@ -74,7 +74,7 @@ static int record_in_cluster(struct registrar *registrar,
                                    .should_abort = is_stopping,
                                    .context = registrar, .replier = &replier,
                                    .msg = &why),
-                         NULL, .node = token->node,
+                         nullptr, .node = token->node,
                          .made_ms = (uint64_t)token->made_ms, .join = join);
     cluster_map_unref(map);
     if (rc != 0 && replier != 0) {
@@ -107,7 +107,7 @@ static bool is_used(struct registrar *registrar, const struct join_token *token)
     uint64_t made_ms = (uint64_t)token->made_ms;
     struct cluster_map *map = map_tracker_get(registrar->maps);
     const struct cluster_node *node = cluster_map_node(map, token->node);
-    bool is_in_map = node != NULL && node->joined_ms >= made_ms;
+    bool is_in_map = node != nullptr && node->joined_ms >= made_ms;
 
     cluster_map_unref(map);
     return is_in_map || join_log_has(registrar->log, token->node, made_ms) ||
@@ -156,19 +156,19 @@ static int print_conf(struct registrar *registrar,
 {
     struct cluster_map *map = map_tracker_get(registrar->maps);
     const struct cluster_node *node = cluster_map_node(map, id);
-    int rc = node != NULL ? 0 : -ENOENT;
+    int rc = node != nullptr ? 0 : -ENOENT;
 
     (void)snprintf(ret_address, RPC_TARGET_SIZE_MAX, "%s",
-                   node != NULL ? node->address : "");
+                   node != nullptr ? node->address : "");
     if (rc == 0) {
         char *added =
-            cluster_map_node(registrar->first, id) != NULL
+            cluster_map_node(registrar->first, id) != nullptr
                 ? strdup("")
                 : cluster_map_print_added(registrar->first, id, node->address);
 
-        if (added == NULL ||
+        if (added == nullptr ||
             asprintf(ret_conf, "%s%s", registrar->conf, added) < 0) {
-            *ret_conf = NULL;
+            *ret_conf = nullptr;
             rc = -ENOMEM;
         }
         free(added);
@@ -250,7 +250,7 @@ static int join(struct registrar *registrar,
     if (rc == -ENOENT) {
         errmsg_set(msg, "the cluster has no node %" PRIu32, ret_token->node);
     }
-    if (rc == 0 && registrar->keys != NULL) {
+    if (rc == 0 && registrar->keys != nullptr) {
         rc = read_text(registrar->keys, &credentials->keys, msg);
     }
     if (rc == 0) {
@@ -292,7 +292,7 @@ static void answer_join(struct registrar *registrar, struct rpc_request *rpc)
         (const Gabion__JoinRequest *)rpc_request_message(rpc);
     struct join_token token = { 0 };
     struct errmsg msg = { "" };
-    struct credentials credentials = { NULL };
+    struct credentials credentials = { nullptr };
     Gabion__JoinReply reply;
     int rc = join(registrar, request, &token, &credentials, &msg);
 
@@ -300,7 +300,8 @@ static void answer_join(struct registrar *registrar, struct rpc_request *rpc)
     gabion__join_reply__init(&reply);
     if (rc == 0) {
         reply.conf = credentials.conf;
-        reply.keys = credentials.keys != NULL ? credentials.keys : reply.keys;
+        reply.keys =
+            credentials.keys != nullptr ? credentials.keys : reply.keys;
         reply.certificates = credentials.certificates;
         reply.address = credentials.address;
         reply.cluster = registrar->first->id;
@@ -308,9 +309,9 @@ static void answer_join(struct registrar *registrar, struct rpc_request *rpc)
         reply.error = -rc;
         reply.detail = msg.text;
     }
-    rpc_reply(rpc, &reply.base, NULL, 0, 0);
+    rpc_reply(rpc, &reply.base, nullptr, 0, 0);
     free(credentials.conf);
-    if (credentials.keys != NULL) {
+    if (credentials.keys != nullptr) {
         explicit_bzero(credentials.keys, strlen(credentials.keys));
     }
     free(credentials.keys);
@@ -338,16 +339,16 @@ static void serve_join(struct rpc_request *rpc, void *context)
 {
     struct registrar *registrar = context;
     struct join_job *queued =
-        registrar->n_joins < JOINS_MAX ? malloc(sizeof *queued) : NULL;
+        registrar->n_joins < JOINS_MAX ? malloc(sizeof *queued) : nullptr;
 
-    if (queued == NULL) {
+    if (queued == nullptr) {
         char detail[] = "too many joins are in progress: try again";
         Gabion__JoinReply reply;
 
         gabion__join_reply__init(&reply);
         reply.error = EAGAIN;
         reply.detail = detail;
-        rpc_reply(rpc, &reply.base, NULL, 0, 0);
+        rpc_reply(rpc, &reply.base, nullptr, 0, 0);
         return;
     }
     *queued = (struct join_job){ .job.run = run_join,
@@ -387,13 +388,13 @@ static int assume_node(const struct registrar *registrar,
     const struct cluster_node *wanted = cluster_map_node(map, id);
     const struct cluster_node *caller =
         role->kind == ROLE_NODE ? cluster_map_node(map, (uint32_t)role->id)
-                                : NULL;
+                                : nullptr;
     int rc = -EACCES;
 
-    if (caller != NULL && wanted == NULL) {
+    if (caller != nullptr && wanted == nullptr) {
         rc = -EAGAIN;
-    } else if (caller != NULL && rpc_address_host_key(caller->address) ==
-                                     rpc_address_host_key(wanted->address)) {
+    } else if (caller != nullptr && rpc_address_host_key(caller->address) ==
+                                        rpc_address_host_key(wanted->address)) {
         log_info("audit issuing=node/%" PRIu32 " to=node/%" PRIu32, id,
                  caller->id);
         role->id = id;
@@ -418,7 +419,7 @@ static void serve_renew(struct rpc_request *rpc, void *context)
 {
     const Gabion__RenewRequest *request =
         (const Gabion__RenewRequest *)rpc_request_message(rpc);
-    char *certificates = NULL;
+    char *certificates = nullptr;
     Gabion__RenewReply reply;
     char name[ROLE_TEXT_SIZE];
     struct rpc_caller caller;
@@ -440,7 +441,7 @@ static void serve_renew(struct rpc_request *rpc, void *context)
         reply.certificates = certificates;
     }
     reply.error = -rc;
-    rpc_reply(rpc, &reply.base, NULL, 0, 0);
+    rpc_reply(rpc, &reply.base, nullptr, 0, 0);
     free(certificates);
 }
 
@@ -453,7 +454,7 @@ int registrar_new(const struct registrar_config *config,
     struct registrar *registrar = calloc(1, sizeof *registrar);
     int rc;
 
-    if (registrar == NULL) {
+    if (registrar == nullptr) {
         return -ENOMEM;
     }
     registrar->identity = identity_ref(config->identity);
@@ -462,7 +463,7 @@ int registrar_new(const struct registrar_config *config,
     registrar->time = config->time;
     registrar->maps = config->maps;
     registrar->rpc = config->rpc;
-    registrar->keys = config->keys != NULL ? strdup(config->keys) : NULL;
+    registrar->keys = config->keys != nullptr ? strdup(config->keys) : nullptr;
     rc = authority_load(config->authority, &registrar->authority, msg);
     if (rc == 0 &&
         !authority_is_in_bundle(registrar->authority,
@@ -495,7 +496,7 @@ int registrar_new(const struct registrar_config *config,
 
 void registrar_free(struct registrar *registrar)
 {
-    if (registrar == NULL) {
+    if (registrar == nullptr) {
         return;
     }
     thread_pool_free(registrar->pool);
@@ -534,7 +535,7 @@ void registrar_start(struct registrar *registrar)
 
 void registrar_stop(struct registrar *registrar)
 {
-    if (registrar != NULL && registrar->server != NULL) {
+    if (registrar != nullptr && registrar->server != nullptr) {
         __atomic_store_n(&registrar->is_stopping, true, __ATOMIC_RELAXED);
         rpc_server_stop(registrar->server, STOP_GRACE_MS);
     }
@@ -542,7 +543,7 @@ void registrar_stop(struct registrar *registrar)
 
 void registrar_identify(struct registrar *registrar, struct identity *identity)
 {
-    if (registrar != NULL && registrar->server != NULL) {
+    if (registrar != nullptr && registrar->server != nullptr) {
         rpc_server_set_identity(registrar->server, identity);
     }
 }

@@ -126,7 +126,7 @@ static int set_maintenance(Gabion__ClusterMap *map,
     for (size_t i = 0; i < change->n_node; i++) {
         Gabion__Node *node = map_edit_find_node(map, change->node[i]);
 
-        if (node == NULL) {
+        if (node == nullptr) {
             errmsg_set(msg, "the cluster has no node %" PRIu32,
                        change->node[i]);
             return -ENOENT;
@@ -189,7 +189,7 @@ static int evict(Gabion__ClusterMap *map,
         return -EINVAL;
     }
     evicted = reallocarray(map->evicted, CLUSTER_EVICTED_MAX, sizeof *evicted);
-    if (evicted == NULL) {
+    if (evicted == nullptr) {
         return -ENOMEM;
     }
     map->evicted = evicted;

@@ -17,7 +17,7 @@ static bool is_registered(const struct announce *announce,
 {
     const struct cluster_node *node = cluster_map_node(map, announce->node);
 
-    return node != NULL && node->incarnation == announce->incarnation &&
+    return node != nullptr && node->incarnation == announce->incarnation &&
            !node->is_dead && strcmp(node->address, announce->address) == 0;
 }
 
@@ -40,7 +40,7 @@ static int call_leader(struct announce *announce, const struct cluster_map *map)
         TO_LEADER(announce->rpc, map, .timeout_ms = CALL_MS,
                   .should_abort = announce->should_abort,
                   .context = announce->context, .msg = &why);
-    int rc = CALL_ANNOUNCE(leader, NULL, .node = announce->node,
+    int rc = CALL_ANNOUNCE(leader, nullptr, .node = announce->node,
                            .incarnation = announce->incarnation,
                            .address = stub_text(announce->address),
                            .feature_level = FEATURE_LEVEL_MAX);
@@ -59,10 +59,10 @@ static struct cluster_map *search_among(const struct announce *announce,
                                         const struct cluster_map *map,
                                         size_t *n_searched)
 {
-    struct cluster_map *newer = NULL;
+    struct cluster_map *newer = nullptr;
     size_t n = topology_is_large(list) ? TOPOLOGY_FAN_OUT : list->n_nodes;
 
-    while (n-- > 0 && newer == NULL &&
+    while (n-- > 0 && newer == nullptr &&
            !announce->should_abort(announce->context)) {
         const struct cluster_node *node =
             &list->nodes[((size_t)announce->node * TOPOLOGY_FAN_OUT +
@@ -70,10 +70,10 @@ static struct cluster_map *search_among(const struct announce *announce,
                          list->n_nodes];
 
         if (node->id != announce->node &&
-            (list == map || cluster_map_node(map, node->id) == NULL) &&
+            (list == map || cluster_map_node(map, node->id) == nullptr) &&
             cluster_client_get_newer(announce->rpc, node, map->id, map->version,
                                      &newer) != 0) {
-            newer = NULL;
+            newer = nullptr;
         }
     }
     return newer;
@@ -87,11 +87,11 @@ static void search_newer_map(struct announce *announce,
     struct cluster_map *newer =
         search_among(announce, map, map, &announce->n_searched);
 
-    if (newer == NULL && announce->conf != map) {
+    if (newer == nullptr && announce->conf != map) {
         newer = search_among(announce, announce->conf, map,
                              &announce->n_searched_conf);
     }
-    if (newer != NULL) {
+    if (newer != nullptr) {
         announce->offer_map(announce->offer_context, newer);
         cluster_map_unref(newer);
     }
@@ -102,10 +102,10 @@ static void check_address(struct announce *announce,
 {
     const struct cluster_node *node = cluster_map_node(map, announce->node);
     bool is_displaced =
-        node != NULL && strcmp(node->address, announce->address) != 0;
+        node != nullptr && strcmp(node->address, announce->address) != 0;
 
     if (is_displaced && !announce->is_displaced &&
-        announce->displaced != NULL) {
+        announce->displaced != nullptr) {
         announce->displaced(announce->offer_context);
     }
     announce->is_displaced = is_displaced;
@@ -129,7 +129,7 @@ bool announce_run(struct announce *announce, const struct cluster_map *map)
     rc = call_leader(announce, map);
     /* A hint may have led to a leader that this map does not know. */
     if ((rc == -EHOSTUNREACH || announce->was_accepted) &&
-        announce->offer_map != NULL) {
+        announce->offer_map != nullptr) {
         search_newer_map(announce, map);
     }
     announce->was_accepted = rc == 0;

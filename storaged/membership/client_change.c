@@ -25,7 +25,7 @@ static Gabion__Client *find_client(const Gabion__ClusterMap *map,
             return map->client[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* NULL when out of memory. */
@@ -34,8 +34,8 @@ static Gabion__Confines *copy_confines(const Gabion__Confines *confines,
 {
     Gabion__Confines *copy = malloc(sizeof *copy);
 
-    if (copy == NULL) {
-        return NULL;
+    if (copy == nullptr) {
+        return nullptr;
     }
     gabion__confines__init(copy);
     copy->number = number;
@@ -44,9 +44,9 @@ static Gabion__Confines *copy_confines(const Gabion__Confines *confines,
     copy->read_only = confines->read_only;
     copy->squash = confines->squash;
     copy->path = strdup(confines->path);
-    if (copy->path == NULL) {
+    if (copy->path == nullptr) {
         free(copy);
-        return NULL;
+        return nullptr;
     }
     return copy;
 }
@@ -58,21 +58,21 @@ static Gabion__Client *new_client(const Gabion__ChangeClientRequest *request,
     Gabion__Client *client = malloc(sizeof *client);
     bool is_whole;
 
-    if (client == NULL) {
-        return NULL;
+    if (client == nullptr) {
+        return nullptr;
     }
     gabion__client__init(client);
     client->id = request->id;
     client->name = strdup(request->name);
-    is_whole = client->name != NULL;
-    if (is_whole && request->confines != NULL) {
+    is_whole = client->name != nullptr;
+    if (is_whole && request->confines != nullptr) {
         client->confines = copy_confines(request->confines, number);
-        is_whole = client->confines != NULL;
+        is_whole = client->confines != nullptr;
     }
     if (!is_whole) {
         free(client->name);
         free(client);
-        return NULL;
+        return nullptr;
     }
     return client;
 }
@@ -83,7 +83,7 @@ static bool is_realm(const Gabion__ClusterMap *map, uint64_t root)
     for (size_t i = 0; i < map->n_client; i++) {
         const Gabion__Confines *confines = map->client[i]->confines;
 
-        if (confines != NULL && confines->root == root &&
+        if (confines != nullptr && confines->root == root &&
             confines->number == ino_realm(root)) {
             return true;
         }
@@ -96,9 +96,9 @@ static int set_root(Gabion__ClusterMap *map,
                     Gabion__Client *client,
                     const Gabion__ChangeClientRequest *request)
 {
-    uint64_t root = request->confines != NULL ? request->confines->root : 0;
+    uint64_t root = request->confines != nullptr ? request->confines->root : 0;
 
-    if (client->confines == NULL || root == 0 ||
+    if (client->confines == nullptr || root == 0 ||
         root == client->confines->root) {
         return -EALREADY;
     }
@@ -123,7 +123,8 @@ static int replace_root(Gabion__ClusterMap *map, uint64_t old, uint64_t root)
     for (size_t i = 0; i < map->n_client && rc != -EBUSY; i++) {
         Gabion__Confines *confines = map->client[i]->confines;
 
-        if (confines != NULL && ino_realm(confines->root) == ino_realm(root)) {
+        if (confines != nullptr &&
+            ino_realm(confines->root) == ino_realm(root)) {
             bool is_expected = confines->root == old || confines->root == root;
 
             confines->root = root;
@@ -145,14 +146,14 @@ static int add_client(Gabion__ClusterMap *map,
     uint32_t number = client_numbers_choose(map, resting);
     Gabion__Client **clients;
 
-    if (!role_is_name(request->name) || is_marked != (confines != NULL)) {
+    if (!role_is_name(request->name) || is_marked != (confines != nullptr)) {
         return -EINVAL;
     }
-    if (found != NULL) {
+    if (found != nullptr) {
         return found->id == request->id ? set_root(map, found, request)
                                         : -EEXIST;
     }
-    if (confines != NULL &&
+    if (confines != nullptr &&
         ((confines->root != 0 && !is_realm(map, confines->root)) ||
          (confines->above != 0 && !client_numbers_has(map, confines->above)))) {
         return -EINVAL;
@@ -161,15 +162,15 @@ static int add_client(Gabion__ClusterMap *map,
         return -ENOSPC;
     }
     clients = reallocarray(map->client, map->n_client + 1, sizeof(void *));
-    if (clients == NULL) {
+    if (clients == nullptr) {
         return -ENOMEM;
     }
     map->client = clients;
     clients[map->n_client] = new_client(request, number);
-    if (clients[map->n_client] == NULL) {
+    if (clients[map->n_client] == nullptr) {
         return -ENOMEM;
     }
-    if (confines != NULL && map->feature_level >= FEATURE_LEVEL_DORMANCY) {
+    if (confines != nullptr && map->feature_level >= FEATURE_LEVEL_DORMANCY) {
         clients[map->n_client]->confines->owner_uid = confines->owner_uid;
         clients[map->n_client]->confines->owner_gid = confines->owner_gid;
     }
@@ -180,9 +181,9 @@ static int add_client(Gabion__ClusterMap *map,
 
 static void clear_s3_user(Gabion__Client *client)
 {
-    if (client->s3 != NULL) {
-        gabion__s3_user__free_unpacked(client->s3, NULL);
-        client->s3 = NULL;
+    if (client->s3 != nullptr) {
+        gabion__s3_user__free_unpacked(client->s3, nullptr);
+        client->s3 = nullptr;
     }
 }
 
@@ -190,11 +191,11 @@ static int remove_client(Gabion__ClusterMap *map, const char *name)
 {
     Gabion__Client *found = find_client(map, name);
 
-    if (found == NULL) {
+    if (found == nullptr) {
         return -ENOENT;
     }
-    if (cluster_revoked_track(map, found, NULL) != 0 ||
-        cluster_s3_track_copy(map, found, NULL) != 0) {
+    if (cluster_revoked_track(map, found, nullptr) != 0 ||
+        cluster_s3_track_copy(map, found, nullptr) != 0) {
         return -ENOMEM;
     }
     found->removed = true;
@@ -221,7 +222,7 @@ static Gabion__ClientLimits *new_limits(void)
 {
     Gabion__ClientLimits *limits = malloc(sizeof *limits);
 
-    if (limits != NULL) {
+    if (limits != nullptr) {
         gabion__client_limits__init(limits);
     }
     return limits;
@@ -235,20 +236,20 @@ static int set_limits(Gabion__ClusterMap *map,
     uint32_t old_ops;
     uint64_t old_bytes;
 
-    if (client == NULL || client->id != request->id) {
+    if (client == nullptr || client->id != request->id) {
         return -ENOENT;
     }
-    if (client->limits == NULL) {
+    if (client->limits == nullptr) {
         client->limits = new_limits();
     }
-    if (client->limits == NULL) {
+    if (client->limits == nullptr) {
         return -ENOMEM;
     }
     old_ops = client->limits->ops;
     old_bytes = client->limits->bytes;
     client->limits->ops = change->sets_ops ? change->ops : old_ops;
     client->limits->bytes = change->sets_bytes ? change->bytes : old_bytes;
-    if (validate_limits(client->limits, NULL) != 0) {
+    if (validate_limits(client->limits, nullptr) != 0) {
         return -ERANGE;
     }
     if (client->limits->ops == old_ops && client->limits->bytes == old_bytes) {
@@ -260,25 +261,27 @@ static int set_limits(Gabion__ClusterMap *map,
 
 static const char *access_key_of(const Gabion__S3User *user)
 {
-    return user != NULL ? user->access_key : "";
+    return user != nullptr ? user->access_key : "";
 }
 
 static uint64_t revision_of(const Gabion__S3User *user)
 {
-    return user != NULL && user->identity != NULL ? user->identity->revision
-                                                  : 0;
+    return user != nullptr && user->identity != nullptr
+               ? user->identity->revision
+               : 0;
 }
 
 static bool is_same_user(const Gabion__S3User *a, const Gabion__S3User *b)
 {
     return strcmp(access_key_of(a), access_key_of(b)) == 0 &&
            revision_of(a) == revision_of(b) &&
-           (a == NULL || b == NULL || (a->uid == b->uid && a->gid == b->gid));
+           (a == nullptr || b == nullptr ||
+            (a->uid == b->uid && a->gid == b->gid));
 }
 
 static size_t identity_size(const Gabion__S3User *user)
 {
-    return user != NULL && user->identity != NULL
+    return user != nullptr && user->identity != nullptr
                ? gabion__s3_identity__get_packed_size(user->identity)
                : 0;
 }
@@ -291,13 +294,13 @@ static int check_s3_user(const Gabion__ClusterMap *map,
 {
     size_t size = identity_size(user);
 
-    if (cluster_s3_validate(client->name, user, NULL) != 0) {
+    if (cluster_s3_validate(client->name, user, nullptr) != 0) {
         return -EINVAL;
     }
     for (size_t i = 0; i < map->n_client; i++) {
         const Gabion__S3User *other = map->client[i]->s3;
 
-        if (other != NULL && other != client->s3) {
+        if (other != nullptr && other != client->s3) {
             if (cluster_s3_share_id(user, other)) {
                 return -EINVAL;
             }
@@ -314,27 +317,27 @@ static int set_s3_user(Gabion__ClusterMap *map,
     Gabion__Client *client = find_client(map, request->name);
     int rc;
 
-    if (client == NULL || client->id != request->id) {
+    if (client == nullptr || client->id != request->id) {
         return -ENOENT;
     }
     if (is_same_user(client->s3, user)) {
         return -EALREADY;
     }
     if (strcmp(access_key_of(client->s3), request->s3->previous_key) != 0 ||
-        (user != NULL &&
+        (user != nullptr &&
          revision_of(client->s3) != request->s3->previous_revision)) {
         return -EBUSY;
     }
-    rc = user != NULL ? check_s3_user(map, client, user) : 0;
+    rc = user != nullptr ? check_s3_user(map, client, user) : 0;
     rc = rc != 0 ? rc : cluster_revoked_track(map, client, request->s3);
     rc = rc != 0 ? rc : cluster_s3_track_copy(map, client, user);
     if (rc != 0) {
         return rc;
     }
     clear_s3_user(client);
-    if (user != NULL) {
+    if (user != nullptr) {
         client->s3 = wire_clone(&user->base);
-        if (client->s3 == NULL) {
+        if (client->s3 == nullptr) {
             return -ENOMEM;
         }
     }
@@ -358,7 +361,7 @@ static int list_realm(uint32_t **list,
         return -EALREADY;
     }
     realms = reallocarray(*list, *n + 1, sizeof *realms);
-    if (realms == NULL) {
+    if (realms == nullptr) {
         return -ENOMEM;
     }
     *list = realms;
@@ -401,15 +404,15 @@ static int change(Gabion__ClusterMap *map,
     if (request->n_alias > 0) {
         return change_aliases(map, request);
     }
-    if (request->s3 != NULL) {
-        return request->s3->revoked != NULL
+    if (request->s3 != nullptr) {
+        return request->s3->revoked != nullptr
                    ? cluster_revoked_merge(map, request->s3->revoked)
                    : set_s3_user(map, request);
     }
-    if (request->limits != NULL) {
+    if (request->limits != nullptr) {
         return set_limits(map, request);
     }
-    if (request->name[0] == '\0' && request->confines != NULL) {
+    if (request->name[0] == '\0' && request->confines != nullptr) {
         return replace_root(map, request->id, request->confines->root);
     }
     return request->id != 0 ? add_client(map, request, resting)
@@ -438,7 +441,7 @@ int client_change_apply(Gabion__ClusterMap *map,
             MAP_CLIENTS_MAX);
     } else if (rc == -ERANGE) {
         errmsg_set(msg, "the rate limit is out of range");
-    } else if (rc == -EBUSY && request->s3 != NULL) {
+    } else if (rc == -EBUSY && request->s3 != nullptr) {
         errmsg_set(msg, "the access key of %s was changed concurrently",
                    request->name);
     } else if (rc == -EKEYREVOKED) {
@@ -448,12 +451,12 @@ int client_change_apply(Gabion__ClusterMap *map,
                    "the policies, keys and key sets of all S3 users would "
                    "exceed %u KiB",
                    CLUSTER_S3_TOTAL_SIZE_MAX >> 10);
-    } else if (rc == -EINVAL && request->confines != NULL) {
+    } else if (rc == -EINVAL && request->confines != nullptr) {
         errmsg_set(msg, "%s is not the directory of an existing client",
                    request->confines->path);
     }
     client = find_client(map, request->name);
-    *ret_number = client != NULL && client->confines != NULL
+    *ret_number = client != nullptr && client->confines != nullptr
                       ? client->confines->number
                       : 0;
     return rc;

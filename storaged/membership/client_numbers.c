@@ -10,12 +10,12 @@
 
 static uint32_t number_of(const Gabion__Client *client)
 {
-    return client->confines != NULL ? client->confines->number : 0;
+    return client->confines != nullptr ? client->confines->number : 0;
 }
 
 static uint32_t realm_of(const Gabion__Client *client)
 {
-    return client->confines != NULL ? ino_realm(client->confines->root) : 0;
+    return client->confines != nullptr ? ino_realm(client->confines->root) : 0;
 }
 
 static uint32_t get_reuses(const Gabion__ClusterMap *map, uint32_t number)
@@ -32,7 +32,7 @@ static int set_reuses(Gabion__ClusterMap *map, uint32_t number, uint32_t n)
 {
     uint32_t *all = reallocarray(map->reuses, MAP_CLIENTS_MAX + 1, sizeof *all);
 
-    if (all == NULL) {
+    if (all == nullptr) {
         return -ENOMEM;
     }
     map->reuses = all;
@@ -52,7 +52,7 @@ static uint32_t mark_of(const Gabion__ClusterMap *map, uint32_t number)
 /* Add the numbers that an entry has or refers to. */
 static void add_references(const Gabion__Client *client, struct realm_set *set)
 {
-    if (client->confines != NULL) {
+    if (client->confines != nullptr) {
         realm_set_add(set, number_of(client));
         realm_set_add(set, realm_of(client));
         realm_set_add(set, cluster_reuse_above(client->confines));
@@ -80,7 +80,7 @@ uint32_t client_numbers_choose(const Gabion__ClusterMap *map,
         add_references(map->client[i], &taken);
     }
     for (uint32_t number = 1; number <= MAP_CLIENTS_MAX; number++) {
-        bool rests = resting != NULL && realm_set_has(resting, number);
+        bool rests = resting != nullptr && realm_set_has(resting, number);
         uint32_t rank =
             count_uses(map, number) + (rests ? REUSE_COUNT_MAX + 1 : 0);
 
@@ -96,7 +96,7 @@ void client_numbers_begin(Gabion__ClusterMap *map, uint64_t next_session)
 {
     Gabion__Confines *confines = map->client[map->n_client - 1]->confines;
 
-    if (confines != NULL) {
+    if (confines != nullptr) {
         confines->first_session = next_session;
     }
 }
@@ -111,11 +111,11 @@ static int record_id(Gabion__ClusterMap *map, const Gabion__Client *client)
     uint64_t *ids;
 
     cluster_reuse_name_volume(client->id, name);
-    if (client->confines != NULL && strcmp(client->name, name) == 0) {
+    if (client->confines != nullptr && strcmp(client->name, name) == 0) {
         return 0;
     }
     ids = reallocarray(map->forgotten, MAP_CLIENTS_MAX, sizeof *ids);
-    if (ids == NULL) {
+    if (ids == nullptr) {
         return -ENOMEM;
     }
     map->forgotten = ids;
@@ -154,7 +154,7 @@ static int drop(Gabion__ClusterMap *map, size_t index)
                         count_uses(map, number) % REUSE_COUNT_MAX + 1);
     }
     map->client[index] = map->client[--map->n_client];
-    gabion__client__free_unpacked(client, NULL);
+    gabion__client__free_unpacked(client, nullptr);
     return rc;
 }
 
@@ -219,7 +219,7 @@ static int make_room(Gabion__ClusterMap *map,
         if (realm_set_has(returning, number_of(client)) ||
             realm_set_has(returning, realm_of(client))) {
             rc = drop(map, i);
-        } else if (client->confines != NULL &&
+        } else if (client->confines != nullptr &&
                    realm_set_has(returning,
                                  cluster_reuse_above(client->confines))) {
             cluster_reuse_set_above(client->confines,
@@ -247,15 +247,15 @@ static int move_back(Gabion__ClusterMap *map,
     Gabion__Client **all =
         reallocarray(map->client, map->n_client + 1, sizeof(void *));
 
-    if (all == NULL) {
+    if (all == nullptr) {
         return -ENOMEM;
     }
     map->client = all;
     all[map->n_client++] = client;
     old->client[index] = old->client[--old->n_client];
     client->removed = true;
-    gabion__s3_user__free_unpacked(client->s3, NULL);
-    client->s3 = NULL;
+    gabion__s3_user__free_unpacked(client->s3, nullptr);
+    client->s3 = nullptr;
     return set_reuses(map, number, mark_of(old, number) | n_uses);
 }
 
@@ -268,7 +268,7 @@ int client_numbers_restore(Gabion__ClusterMap *map, Gabion__ClusterMap *old)
     for (size_t i = 0; i < old->n_client; i++) {
         const Gabion__Client *client = old->client[i];
 
-        if (client->confines != NULL && client->confines->path[0] != '\0' &&
+        if (client->confines != nullptr && client->confines->path[0] != '\0' &&
             !has_id(map, client->id)) {
             realm_set_add(&returning, number_of(client));
             n++;
@@ -288,7 +288,7 @@ uint64_t client_numbers_latest_session(const Gabion__ClusterMap *map)
     uint64_t latest = 0;
 
     for (size_t i = 0; i < map->n_client; i++) {
-        if (map->client[i]->confines != NULL) {
+        if (map->client[i]->confines != nullptr) {
             latest = MAX(latest, map->client[i]->confines->first_session);
         }
     }
@@ -300,7 +300,7 @@ void client_numbers_restart(Gabion__ClusterMap *map, uint64_t next_session)
     for (size_t i = 0; i < map->n_client; i++) {
         Gabion__Confines *confines = map->client[i]->confines;
 
-        if (confines != NULL) {
+        if (confines != nullptr) {
             confines->first_session =
                 MIN(confines->first_session, next_session);
         }

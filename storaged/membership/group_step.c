@@ -30,7 +30,7 @@ static bool are_listed_all_voters(const struct raft_members *members,
         const struct raft_member *member =
             raft_members_find(members, shard->replica_ids[i]);
 
-        if (member == NULL || member->role != MEMBER_VOTER) {
+        if (member == nullptr || member->role != MEMBER_VOTER) {
             return false;
         }
     }
@@ -76,7 +76,7 @@ static struct group_step step(enum group_step_kind kind,
 static struct group_step hand_over(const struct group_view *view,
                                    const struct cluster_shard *shard)
 {
-    const struct raft_member *best = NULL;
+    const struct raft_member *best = nullptr;
     size_t best_rank = SIZE_MAX;
 
     for (size_t i = 0; i < view->members.n; i++) {
@@ -96,7 +96,7 @@ static struct group_step hand_over(const struct group_view *view,
             best = member;
         }
     }
-    return best == NULL ? none : step(GROUP_STEP_TRANSFER, best);
+    return best == nullptr ? none : step(GROUP_STEP_TRANSFER, best);
 }
 
 /* Whether the group can spare a working voter for its successor on the same
@@ -151,7 +151,7 @@ static struct group_step add(const struct group_view *view,
                                       .role = MEMBER_STANDBY };
 
         if (view->is_up[i] && view->members.n < RAFT_MEMBERS_MAX &&
-            raft_members_find(&view->members, member.id) == NULL) {
+            raft_members_find(&view->members, member.id) == nullptr) {
             return step(GROUP_STEP_ADD, &member);
         }
     }

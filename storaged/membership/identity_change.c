@@ -14,12 +14,12 @@ static Gabion__AdminIdentity *find(const Gabion__ClusterMap *map,
             return map->admin[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static bool is_name_revoked(const Gabion__ClusterMap *map, const char *name)
 {
-    return find(map, name, "") != NULL;
+    return find(map, name, "") != nullptr;
 }
 
 /* Whether the same certificates are valid without this entry. */
@@ -52,7 +52,7 @@ static int trim(Gabion__ClusterMap *map, struct errmsg *msg)
                    CLUSTER_ADMINS_MAX);
         return -ENOSPC;
     }
-    gabion__admin_identity__free_unpacked(map->admin[first], NULL);
+    gabion__admin_identity__free_unpacked(map->admin[first], nullptr);
     map->n_admin--;
     memmove(map->admin + first, map->admin + first + 1,
             (map->n_admin - first) * sizeof(void *));
@@ -66,7 +66,7 @@ static int insert(Gabion__ClusterMap *map,
     Gabion__AdminIdentity entry = *identity;
 
     entry.revoked = false;
-    return find(map, entry.name, entry.serial) == NULL
+    return find(map, entry.name, entry.serial) == nullptr
                ? cluster_admins_insert(map, &entry)
                : -EALREADY;
 }
@@ -96,7 +96,7 @@ static int add(Gabion__ClusterMap *map,
     const Gabion__AdminIdentity *entry =
         find(map, identity->name, identity->serial);
 
-    if (entry != NULL && entry->revoked) {
+    if (entry != nullptr && entry->revoked) {
         errmsg_set(msg, "identity %s has been revoked: create a new one",
                    identity->serial);
         return -EKEYREVOKED;
@@ -116,7 +116,7 @@ static int record(Gabion__ClusterMap *map,
 
 static bool is_valid(const Gabion__ChangeIdentity *change)
 {
-    if (change->identity == NULL ||
+    if (change->identity == nullptr ||
         !cluster_admins_is_valid(change->identity)) {
         return false;
     }
@@ -156,7 +156,7 @@ int identity_change_check_caller(const Gabion__ClusterMap *map,
 {
     const Gabion__AdminIdentity *entry = find(map, name, serial);
 
-    if (entry != NULL ? entry->revoked : is_name_revoked(map, name)) {
+    if (entry != nullptr ? entry->revoked : is_name_revoked(map, name)) {
         errmsg_set(msg,
                    "this would lock you out, because the command uses that "
                    "identity of admin/%s: give another one with --identity",

@@ -64,7 +64,7 @@ size_t link_view_list(struct link_view *view,
     int64_t now_ms = clock_mono_ms();
     size_t n = 0;
 
-    if (pace != NULL && pace->is_slow) {
+    if (pace != nullptr && pace->is_slow) {
         return path_watch_nodes(view->rpc, ret_nodes, PLACEMENT_NODES_MAX);
     }
     for (size_t i = 0; i < n_own && own[i].is_certain; i++) {
@@ -122,12 +122,13 @@ static void handle_report(struct rpc_request *rpc, void *context)
 
     if (request->cluster != view->cluster) {
         reply.error = ESTALE;
-    } else if (path_watch_find(view->rpc, request->node, &is_sound) == NULL) {
+    } else if (path_watch_find(view->rpc, request->node, &is_sound) ==
+               nullptr) {
         reply.error = ENOENT;
     } else if (note(view, request->node)) {
         path_watch_suspect(view->rpc, request->node);
     }
-    rpc_reply(rpc, &reply.base, NULL, 0, 0);
+    rpc_reply(rpc, &reply.base, nullptr, 0, 0);
 }
 
 void link_view_bind(struct link_view *view, struct rpc_bindings *bindings)
@@ -146,7 +147,7 @@ static bool start_report(struct link_view *view,
     bool is_sound;
     struct rpc_peer *peer = path_watch_find(view->rpc, node, &is_sound);
 
-    if (queue == NULL || peer == NULL) {
+    if (queue == nullptr || peer == nullptr) {
         return false;
     }
     *ret_call = (struct rpc_call){
@@ -154,7 +155,7 @@ static bool start_report(struct link_view *view,
         .deadline_ms = clock_mono_ms() + CALL_MS,
     };
     rpc_call_start(queue, peer, ret_call);
-    ret_call->request = NULL;
+    ret_call->request = nullptr;
     return true;
 }
 
@@ -188,13 +189,13 @@ int link_view_new(struct rpc_client *rpc,
 {
     struct link_view *view = calloc(1, sizeof *view);
 
-    if (view == NULL) {
+    if (view == nullptr) {
         return -ENOMEM;
     }
     view->rpc = rpc;
     view->cluster = cluster;
     view->node = node;
-    (void)pthread_mutex_init(&view->lock, NULL);
+    (void)pthread_mutex_init(&view->lock, nullptr);
     *ret_view = view;
     return 0;
 }
@@ -212,7 +213,7 @@ void link_view_stop(struct link_view *view)
 
 void link_view_free(struct link_view *view)
 {
-    if (view != NULL) {
+    if (view != nullptr) {
         (void)pthread_mutex_destroy(&view->lock);
         free(view);
     }

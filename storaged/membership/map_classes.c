@@ -192,8 +192,8 @@ static int place(const Gabion__ClusterMap *map, Gabion__ClassTable *table)
         map_classes_count(map, table->disk_class), table->homes);
     struct placement_node nodes[PLACEMENT_NODES_MAX];
     bool is_home[UINT16_MAX + 1] = { false };
-    struct placement *old = NULL;
-    struct placement *new = NULL;
+    struct placement *old = nullptr;
+    struct placement *new = nullptr;
     size_t n;
     int rc;
 
@@ -329,12 +329,12 @@ static Gabion__ClassTable *add_table(Gabion__ClusterMap *map,
         reallocarray(map->class_table, DISK_CLASSES, sizeof(void *));
     Gabion__ClassTable *table;
 
-    if (tables == NULL) {
-        return NULL;
+    if (tables == nullptr) {
+        return nullptr;
     }
     map->class_table = tables;
     table = wire_new(&gabion__class_table__descriptor);
-    if (table != NULL) {
+    if (table != nullptr) {
         assert(map->n_class_table < DISK_CLASSES);
         table->disk_class = disk_class;
         tables[map->n_class_table++] = table;
@@ -359,7 +359,7 @@ static int add_coding(Gabion__ClassTable *table, uint32_t tier)
         return -EALREADY;
     }
     codings = reallocarray(table->coding, table->n_coding + 1, sizeof *codings);
-    if (codings == NULL) {
+    if (codings == nullptr) {
         return -ENOMEM;
     }
     codings[table->n_coding++] = coding;
@@ -374,7 +374,7 @@ int map_classes_admit(Gabion__ClusterMap *map,
 {
     uint32_t n_blocks = policy_k(tier) + policy_m(tier);
     Gabion__ClassTable *table = cluster_classes_find(map, policy_class(tier));
-    bool has_homes = table != NULL && table->homes >= n_blocks;
+    bool has_homes = table != nullptr && table->homes >= n_blocks;
     int rc;
 
     /* A dead node must not keep files from getting a policy that is in use. */
@@ -385,8 +385,8 @@ int map_classes_admit(Gabion__ClusterMap *map,
     if (rc != 0 || has_homes) {
         return rc != 0 ? rc : add_coding(table, tier);
     }
-    table = table != NULL ? table : add_table(map, policy_class(tier));
-    if (table == NULL || add_coding(table, tier) == -ENOMEM) {
+    table = table != nullptr ? table : add_table(map, policy_class(tier));
+    if (table == nullptr || add_coding(table, tier) == -ENOMEM) {
         return -ENOMEM;
     }
     table->homes = n_blocks;
@@ -402,7 +402,7 @@ int map_classes_add_hot(Gabion__ClusterMap *map, uint32_t policy)
         return -EALREADY;
     }
     tiers = reallocarray(map->hot_tier, map->n_hot_tier + 1, sizeof *tiers);
-    if (tiers == NULL) {
+    if (tiers == nullptr) {
         return -ENOMEM;
     }
     tiers[map->n_hot_tier++] = policy;
@@ -455,7 +455,7 @@ void map_classes_narrow(Gabion__ClusterMap *map,
         if (table->homes > 0) {
             map->class_table[n++] = table;
         } else {
-            gabion__class_table__free_unpacked(table, NULL);
+            gabion__class_table__free_unpacked(table, nullptr);
         }
     }
     map->n_class_table = n;

@@ -16,7 +16,7 @@ Gabion__Node *map_edit_find_node(const Gabion__ClusterMap *map, uint32_t id)
             return map->node[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Give the node's replicas new ids. */
@@ -42,7 +42,7 @@ int map_edit_announce(Gabion__ClusterMap *map,
     bool is_new;
     char *copy;
 
-    if (found == NULL) {
+    if (found == nullptr) {
         return -ENOENT;
     }
     is_new = found->incarnation != incarnation;
@@ -50,7 +50,7 @@ int map_edit_announce(Gabion__ClusterMap *map,
         return -EALREADY;
     }
     copy = strdup(address);
-    if (copy == NULL) {
+    if (copy == nullptr) {
         return -ENOMEM;
     }
     free(found->address);
@@ -78,7 +78,7 @@ int map_edit_admit_join(Gabion__ClusterMap *map,
 {
     Gabion__Node *found = map_edit_find_node(map, node);
 
-    if (found == NULL) {
+    if (found == nullptr) {
         return -ENOENT;
     }
     if (found->joined_ms >= made_ms) {
@@ -95,8 +95,8 @@ int map_edit_declare_dead(Gabion__ClusterMap *map, uint32_t node)
 {
     Gabion__Node *found = map_edit_find_node(map, node);
 
-    if (found == NULL || found->dead) {
-        return found == NULL ? -ENOENT : -EALREADY;
+    if (found == nullptr || found->dead) {
+        return found == nullptr ? -ENOENT : -EALREADY;
     }
     found->dead = true;
     map->version++;
@@ -107,8 +107,8 @@ int map_edit_drain(Gabion__ClusterMap *map, uint32_t node, bool drains)
 {
     Gabion__Node *found = map_edit_find_node(map, node);
 
-    if (found == NULL || found->draining == drains) {
-        return found == NULL ? -ENOENT : -EALREADY;
+    if (found == nullptr || found->draining == drains) {
+        return found == nullptr ? -ENOENT : -EALREADY;
     }
     found->draining = drains;
     map->version++;
@@ -122,7 +122,7 @@ int map_edit_set_weight(Gabion__ClusterMap *map,
 {
     Gabion__Node *found = map_edit_find_node(map, node);
 
-    if (found == NULL) {
+    if (found == nullptr) {
         return -ENOENT;
     }
     weight = weight != 0 ? weight : found->weight;
@@ -149,7 +149,7 @@ int map_edit_set_zone(Gabion__ClusterMap *map,
     bool is_one_host = true;
     int rc = -EALREADY;
 
-    if (found == NULL) {
+    if (found == nullptr) {
         return -ENOENT;
     }
     for (size_t i = 0; i < map->n_node; i++) {
@@ -186,7 +186,7 @@ int map_edit_remove(Gabion__ClusterMap *map, uint32_t node)
     Gabion__Node *found = map_edit_find_node(map, node);
     size_t place = 0;
 
-    if (found == NULL) {
+    if (found == nullptr) {
         return -ENOENT;
     }
     if (has_replica(map, node)) {
@@ -195,7 +195,7 @@ int map_edit_remove(Gabion__ClusterMap *map, uint32_t node)
     while (map->node[place] != found) {
         place++;
     }
-    gabion__node__free_unpacked(found, NULL);
+    gabion__node__free_unpacked(found, nullptr);
     map->n_node--;
     memmove(&map->node[place], &map->node[place + 1],
             (map->n_node - place) * sizeof(Gabion__Node *));
@@ -237,13 +237,14 @@ int map_edit_reclaim(Gabion__ClusterMap *map,
                      uint32_t node,
                      uint64_t id)
 {
-    Gabion__Shard *found = shard < map->n_shard ? map->shard[shard] : NULL;
+    Gabion__Shard *found = shard < map->n_shard ? map->shard[shard] : nullptr;
     size_t place;
 
-    if (found == NULL || id == 0 || found->n_replica_id != found->n_replica) {
+    if (found == nullptr || id == 0 ||
+        found->n_replica_id != found->n_replica) {
         return -EINVAL;
     }
-    if (map_edit_find_node(map, node) == NULL) {
+    if (map_edit_find_node(map, node) == nullptr) {
         return -ENOENT;
     }
     place = find_place(map, found, node);
@@ -285,12 +286,12 @@ int map_edit_add_node(Gabion__ClusterMap *map,
         return -ENOSPC;
     }
     nodes = reallocarray(map->node, map->n_node + 1, sizeof(Gabion__Node *));
-    if (nodes == NULL) {
+    if (nodes == nullptr) {
         return -ENOMEM;
     }
     map->node = nodes;
     node = malloc(sizeof *node);
-    if (node == NULL) {
+    if (node == nullptr) {
         return -ENOMEM;
     }
     gabion__node__init(node);
@@ -298,7 +299,7 @@ int map_edit_add_node(Gabion__ClusterMap *map,
     node->zone = zone;
     node->weight = weight;
     node->address = strdup(address);
-    if (node->address == NULL) {
+    if (node->address == nullptr) {
         free(node);
         return -ENOMEM;
     }

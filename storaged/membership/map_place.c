@@ -106,7 +106,7 @@ int map_place_store(const struct placement *placement,
     uint32_t *copy = cluster_classes_copy_table(placement, &n);
     bool is_equal;
 
-    if (copy == NULL) {
+    if (copy == nullptr) {
         return -ENOMEM;
     }
     is_equal = n == *n_ids && placement_width(placement) == *width &&
@@ -139,8 +139,8 @@ static int place(Gabion__ClusterMap *map, bool by_host)
 {
     struct placement_node nodes[PLACEMENT_NODES_MAX];
     size_t n_nodes = list_nodes(map, by_host, nodes);
-    struct placement *old = NULL;
-    struct placement *new = NULL;
+    struct placement *old = nullptr;
+    struct placement *new = nullptr;
     int rc = n_nodes < count_homes(map)
                  ? -ENOSPC
                  : placement_decode_sized(map->placement, map->n_placement,

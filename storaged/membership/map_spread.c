@@ -47,13 +47,13 @@ static struct holder *find(const struct spread *spread, uint32_t node)
 static int begin(struct spread *spread, Gabion__ClusterMap *map)
 {
     struct placement_node domains[PLACEMENT_NODES_MAX];
-    bool wants_fast = cluster_classes_find(map, DISK_CLASS_SSD) != NULL ||
-                      cluster_classes_find(map, DISK_CLASS_NVME) != NULL;
+    bool wants_fast = cluster_classes_find(map, DISK_CLASS_SSD) != nullptr ||
+                      cluster_classes_find(map, DISK_CLASS_NVME) != nullptr;
 
     failure_domain_list(map, domains);
     spread->map = map;
     spread->holders = calloc(map->n_node, sizeof *spread->holders);
-    if (spread->holders == NULL) {
+    if (spread->holders == nullptr) {
         return -ENOMEM;
     }
     for (size_t i = 0; i < map->n_node; i++) {
@@ -146,13 +146,13 @@ static bool is_better(const struct holder *a,
 /* The best node for a new replica of the shard at hand, or NULL. */
 static struct holder *choose(const struct spread *spread, bool leads)
 {
-    struct holder *best = NULL;
+    struct holder *best = nullptr;
 
     for (size_t i = 0; i < spread->map->n_node; i++) {
         struct holder *holder = &spread->holders[i];
 
         if (holder->is_usable && !holder->is_member &&
-            (best == NULL || is_better(holder, best, leads))) {
+            (best == nullptr || is_better(holder, best, leads))) {
             best = holder;
         }
     }
@@ -184,7 +184,7 @@ static void replace_leaving(struct spread *spread, Gabion__Shard *shard)
         }
         select_shard(spread, shard);
         new = choose(spread, i == 0);
-        if (new != NULL) {
+        if (new != nullptr) {
             old->n_led -= i == 0;
             old->n_replicas--;
             put(spread, shard, i, new);
@@ -216,12 +216,12 @@ static int append(struct spread *spread, Gabion__Shard *shard)
     uint32_t *nodes = reallocarray(shard->replica, n, sizeof *nodes);
     uint64_t *ids;
 
-    if (nodes == NULL) {
+    if (nodes == nullptr) {
         return -ENOMEM;
     }
     shard->replica = nodes;
     ids = reallocarray(shard->replica_id, n, sizeof *ids);
-    if (ids == NULL) {
+    if (ids == nullptr) {
         return -ENOMEM;
     }
     shard->replica_id = ids;
@@ -230,7 +230,7 @@ static int append(struct spread *spread, Gabion__Shard *shard)
 
         select_shard(spread, shard);
         new = choose(spread, false);
-        if (new == NULL) {
+        if (new == nullptr) {
             break; /* dead members occupy the remaining places */
         }
         put(spread, shard, shard->n_replica, new);
@@ -270,7 +270,7 @@ static void even_out(struct spread *spread, Gabion__Shard *shard)
         place = most_crowded(spread, shard);
         old = find(spread, shard->replica[place]);
         new = choose(spread, false);
-        if (new == NULL || old->n_in_zone < new->n_in_zone + 2) {
+        if (new == nullptr || old->n_in_zone < new->n_in_zone + 2) {
             break;
         }
         old->n_replicas--;
@@ -283,7 +283,7 @@ static void even_out(struct spread *spread, Gabion__Shard *shard)
 static struct holder *choose_other_host(const struct spread *spread,
                                         const struct holder *old)
 {
-    struct holder *best = NULL;
+    struct holder *best = nullptr;
 
     for (size_t i = 0; i < spread->map->n_node; i++) {
         struct holder *holder = &spread->holders[i];
@@ -291,7 +291,7 @@ static struct holder *choose_other_host(const struct spread *spread,
         if (holder->is_usable && !holder->is_member &&
             holder->zone == old->zone &&
             holder->n_on_host + 2 <= old->n_on_host &&
-            (best == NULL || is_better(holder, best, false))) {
+            (best == nullptr || is_better(holder, best, false))) {
             best = holder;
         }
     }
@@ -308,7 +308,7 @@ static void even_out_hosts(struct spread *spread, Gabion__Shard *shard)
 
         select_shard(spread, shard);
         new = choose_other_host(spread, old);
-        if (new != NULL) {
+        if (new != nullptr) {
             old->n_replicas--;
             put(spread, shard, place, new);
         }
@@ -339,7 +339,7 @@ static void move_to_better(struct spread *spread,
                            size_t place)
 {
     struct holder *old = find(spread, shard->replica[place]);
-    struct holder *best = NULL;
+    struct holder *best = nullptr;
 
     if (!old->is_usable ||
         (!old->node->is_crowded && (old->is_fast || !spread->has_fast))) {
@@ -350,11 +350,11 @@ static void move_to_better(struct spread *spread,
         struct holder *new = &spread->holders[i];
 
         if (is_gain(old, new) && !new->is_member && keeps_spread(old, new) &&
-            (best == NULL || is_better(new, best, place == 0))) {
+            (best == nullptr || is_better(new, best, place == 0))) {
             best = new;
         }
     }
-    if (best == NULL) {
+    if (best == nullptr) {
         return;
     }
     old->n_led -= place == 0;
@@ -486,11 +486,11 @@ static Gabion__Shard *new_shard(Gabion__ClusterMap *map, size_t n)
 {
     Gabion__Shard **shards =
         reallocarray(map->shard, map->n_shard + 1, sizeof(Gabion__Shard *));
-    Gabion__Shard *shard = shards != NULL ? malloc(sizeof *shard) : NULL;
+    Gabion__Shard *shard = shards != nullptr ? malloc(sizeof *shard) : nullptr;
 
-    map->shard = shards != NULL ? shards : map->shard;
-    if (shard == NULL) {
-        return NULL;
+    map->shard = shards != nullptr ? shards : map->shard;
+    if (shard == nullptr) {
+        return nullptr;
     }
     gabion__shard__init(shard);
     shard->id = (uint32_t)map->n_shard;
@@ -500,18 +500,18 @@ static Gabion__Shard *new_shard(Gabion__ClusterMap *map, size_t n)
     shard->replica_id = calloc(n, sizeof *shard->replica_id);
     shard->initial_replica = calloc(n, sizeof *shard->initial_replica);
     shard->initial_replica_id = calloc(n, sizeof *shard->initial_replica_id);
-    return shard->replica != NULL && shard->replica_id != NULL &&
-                   shard->initial_replica != NULL &&
-                   shard->initial_replica_id != NULL
+    return shard->replica != nullptr && shard->replica_id != nullptr &&
+                   shard->initial_replica != nullptr &&
+                   shard->initial_replica_id != nullptr
                ? shard
-               : NULL;
+               : nullptr;
 }
 
 static int add_shard(struct spread *spread)
 {
     size_t n = MIN(spread->map->shard[0]->n_replica, spread->n_usable);
-    Gabion__Shard *shard = n > 0 ? new_shard(spread->map, n) : NULL;
-    int rc = shard != NULL ? 0 : n > 0 ? -ENOMEM : -ENOSPC;
+    Gabion__Shard *shard = n > 0 ? new_shard(spread->map, n) : nullptr;
+    int rc = shard != nullptr ? 0 : n > 0 ? -ENOMEM : -ENOSPC;
 
     n = count_useful(n);
     for (size_t i = 0; i < n && rc == 0; i++) {
@@ -519,7 +519,7 @@ static int add_shard(struct spread *spread)
 
         select_shard(spread, shard);
         holder = choose(spread, i == 0);
-        if (holder == NULL) {
+        if (holder == nullptr) {
             return -ENOSPC;
         }
         put(spread, shard, i, holder);
@@ -550,7 +550,7 @@ static void relieve_host(struct spread *spread,
                          struct holder *new,
                          uint32_t part)
 {
-    struct holder *old = NULL;
+    struct holder *old = nullptr;
     size_t place = 0;
 
     select_shard(spread, shard);
@@ -559,12 +559,12 @@ static void relieve_host(struct spread *spread,
 
         if (member->host == new->host && member->zone == new->zone &&
             member->n_replicas > part && (new->is_fast || !member->is_fast) &&
-            (old == NULL || member->n_replicas > old->n_replicas)) {
+            (old == nullptr || member->n_replicas > old->n_replicas)) {
             old = member;
             place = i;
         }
     }
-    if (old == NULL) {
+    if (old == nullptr) {
         return;
     }
     old->n_replicas--;

@@ -172,7 +172,7 @@ static int reclassify(Gabion__ClusterMap *map,
         Gabion__Node *node = map_edit_find_node(map, request->zoned[i]);
 
         *ret_node = request->zoned[i];
-        if (node == NULL) {
+        if (node == nullptr) {
             return -ENOENT;
         }
         node->class_source = GABION__CLASS_SOURCE__CLASS_PENDING;
@@ -206,7 +206,7 @@ bool node_change_narrow_class(Gabion__ClusterMap *map,
     bool loses_node = false;
 
     *ret_n_left = 0;
-    for (size_t i = 0; table != NULL && i < map->n_node; i++) {
+    for (size_t i = 0; table != nullptr && i < map->n_node; i++) {
         const Gabion__Node *node = map->node[i];
 
         if (node->disk_class == disk_class) {

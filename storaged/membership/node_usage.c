@@ -23,7 +23,7 @@ static int check_report(struct rpc_client *rpc,
         reply->layout == cluster_map_layout(map)) {
         rc = reply->n_lost == 0 ? 0 : -ENODATA;
     }
-    gabion__shard_stats_reply__free_unpacked(reply, NULL);
+    gabion__shard_stats_reply__free_unpacked(reply, nullptr);
     return rc;
 }
 
@@ -54,10 +54,10 @@ int node_usage_query(struct rpc_client *rpc,
 
     *ret_usage =
         (struct node_usage){ .n_blocks = rc == 0 ? stats->n_blocks : 0 };
-    gabion__node_stats_reply__free_unpacked(stats, NULL);
+    gabion__node_stats_reply__free_unpacked(stats, nullptr);
     /* The node may have replicas that the map no longer lists. */
     for (size_t i = 0; i < map->n_shards && rc == 0; i++) {
-        rc = CALL_SHARD_STATS(route, NULL, .shard = map->shards[i].id);
+        rc = CALL_SHARD_STATS(route, nullptr, .shard = map->shards[i].id);
         ret_usage->n_replicas += rc == 0;
         rc = rc == -EREMCHG ? 0 : rc; /* it has none of this shard */
     }

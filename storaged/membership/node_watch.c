@@ -73,7 +73,7 @@ static void handle_report(struct rpc_request *rpc, void *context)
             examine(watch, request->unresponsive[i]);
         }
     }
-    rpc_reply(rpc, &reply.base, NULL, 0, 0);
+    rpc_reply(rpc, &reply.base, nullptr, 0, 0);
 }
 
 void node_watch_bind(struct node_watch *watch, struct rpc_bindings *bindings)
@@ -114,7 +114,7 @@ static void check_successors(struct node_watch *watch,
     const struct cluster_node *node;
     size_t n = 0;
 
-    while (n < n_wanted && (node = topology_walk_next(&walk)) != NULL) {
+    while (n < n_wanted && (node = topology_walk_next(&walk)) != nullptr) {
         struct rpc_peer *peer;
 
         if (rpc_client_node(watch->config.rpc, node->id, node->address,
@@ -149,7 +149,7 @@ static ProtobufCMessage *prepare_report(void *context, uint32_t shard)
                                  shard == 0 ? watch->n_unresponsive : 0,
                              .unresponsive = watch->unresponsive);
     return request->started != 0 || request->n_unresponsive > 0 ? &request->base
-                                                                : NULL;
+                                                                : nullptr;
 }
 
 /* The replica after `node`, or the first. */
@@ -194,9 +194,9 @@ static int64_t step(void *context)
     struct cluster_map *map = watch->config.map(watch->config.context);
     struct rpc_queue *queue = topology_is_large(map)
                                   ? rpc_client_thread_queue(watch->config.rpc)
-                                  : NULL;
+                                  : nullptr;
 
-    if (queue != NULL) {
+    if (queue != nullptr) {
         check_successors(watch, queue, map);
         report(watch, map);
         raft_peers_trim(watch->config.peers);
@@ -218,7 +218,7 @@ int node_watch_new(const struct node_watch_config *config,
 {
     struct node_watch *watch = calloc(1, sizeof *watch);
 
-    if (watch == NULL) {
+    if (watch == nullptr) {
         return -ENOMEM;
     }
     watch->config = *config;
@@ -241,7 +241,7 @@ void node_watch_stop(struct node_watch *watch)
 
 void node_watch_free(struct node_watch *watch)
 {
-    if (watch != NULL) {
+    if (watch != nullptr) {
         shard_calls_close(&watch->calls);
         free(watch);
     }

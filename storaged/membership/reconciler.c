@@ -131,7 +131,7 @@ static bool is_complete_standby(const struct attempt *attempt,
     const struct raft_member *member =
         raft_members_find(&view->members, attempt->shard->replica_ids[place]);
 
-    return member != NULL && member->role != MEMBER_VOTER &&
+    return member != nullptr && member->role != MEMBER_VOTER &&
            attempt->is_up[place] &&
            !config->is_catching_up(config->context, member->node,
                                    attempt->shard->id);
@@ -198,7 +198,7 @@ int reconciler_new(const struct reconciler_config *config,
     struct reconciler *reconciler = calloc(1, sizeof *reconciler);
     int rc;
 
-    if (reconciler == NULL) {
+    if (reconciler == nullptr) {
         return -ENOMEM;
     }
     reconciler->config = *config;
@@ -214,7 +214,7 @@ int reconciler_new(const struct reconciler_config *config,
 
 void reconciler_free(struct reconciler *reconciler)
 {
-    if (reconciler != NULL) {
+    if (reconciler != nullptr) {
         worker_stop(&reconciler->worker);
         free(reconciler);
     }

@@ -44,7 +44,7 @@ static bool knows_of_addition(const Gabion__ShardStatsReply *leader,
                               const struct raft_view *view)
 {
     return leader->term >= view->term ||
-           (raft_members_find(&view->members, view->replica) != NULL &&
+           (raft_members_find(&view->members, view->replica) != nullptr &&
             leader->committed >= view->last);
 }
 
@@ -66,7 +66,7 @@ static bool confirms_removal(struct replica_manager *manager,
         knows_of_addition(reply, view) &&
         !id_list_has64(reply->member, reply->n_member, view->replica);
 
-    gabion__shard_stats_reply__free_unpacked(reply, NULL);
+    gabion__shard_stats_reply__free_unpacked(reply, nullptr);
     return is_removed;
 }
 
@@ -116,7 +116,7 @@ static void reclaim(struct replica_manager *manager,
     int rc = CALL_RECLAIM(
         TO_LEADER(announce->rpc, map, .timeout_ms = RECLAIM_MS,
                   .should_abort = should_abort, .context = manager),
-        NULL, .node = announce->node, .group = shard, .replica_id = replica);
+        nullptr, .node = announce->node, .group = shard, .replica_id = replica);
 
     if (rc != 0) {
         log_warn("cannot record a recovered replica in the cluster map, "
@@ -175,7 +175,7 @@ static int64_t reconcile_all(void *context)
     const struct cluster_node *node =
         cluster_map_node(map, config->announce.node);
     bool is_own =
-        node != NULL && node->incarnation == config->announce.incarnation;
+        node != nullptr && node->incarnation == config->announce.incarnation;
     bool is_busy;
 
     config->open_dormant(config->context);
@@ -204,7 +204,7 @@ int replica_manager_new(const struct replica_manager_config *config,
     struct replica_manager *manager = calloc(1, sizeof *manager);
     int rc;
 
-    if (manager == NULL) {
+    if (manager == nullptr) {
         return -ENOMEM;
     }
     manager->config = *config;
@@ -222,7 +222,7 @@ int replica_manager_new(const struct replica_manager_config *config,
 
 void replica_manager_free(struct replica_manager *manager)
 {
-    if (manager != NULL) {
+    if (manager != nullptr) {
         worker_stop(&manager->worker);
         free(manager);
     }

@@ -39,7 +39,7 @@ static void start_call(struct round *round,
         set->map, set->map->shards[set->shard].replicas[place]);
     struct rpc_peer *peer;
 
-    if (node == NULL ||
+    if (node == nullptr ||
         rpc_client_node(set->rpc, node->id, node->address, &peer) != 0) {
         return;
     }
@@ -64,7 +64,7 @@ int replica_poll_run(const struct replica_set *set,
     struct round round = { .poll = poll };
 
     assert(n <= REPLICA_POLL_MAX);
-    if (queue == NULL) {
+    if (queue == nullptr) {
         return -ENOMEM;
     }
     for (size_t i = 0; i < n; i++) {

@@ -45,7 +45,7 @@ int slot_change_set_target(Gabion__ClusterMap *map,
     const uint8_t *target = request->slot_shard.data;
     int rc = check_request(map, request, msg);
 
-    if (rc == 0 && map->slots == NULL) {
+    if (rc == 0 && map->slots == nullptr) {
         rc = add_table(map, msg);
     }
     if (rc != 0) {
@@ -74,7 +74,7 @@ int slot_change_begin_move(Gabion__ClusterMap *map)
     Gabion__SlotTable *table = map->slots;
     struct cluster_move move = { .number = 0 };
 
-    if (table == NULL || table->move != NULL) {
+    if (table == nullptr || table->move != nullptr) {
         return -EALREADY;
     }
     for (unsigned slot = 0; slot < METADATA_SLOTS; slot++) {
@@ -100,17 +100,17 @@ int slot_change_begin_move(Gabion__ClusterMap *map)
 int slot_change_finish_move(Gabion__ClusterMap *map, uint64_t number)
 {
     Gabion__SlotTable *table = map->slots;
-    Gabion__SlotMove *move = table != NULL ? table->move : NULL;
+    Gabion__SlotMove *move = table != nullptr ? table->move : nullptr;
 
-    if (move == NULL || move->number != number) {
+    if (move == nullptr || move->number != number) {
         return -EALREADY;
     }
     for (size_t i = 0; i < move->n_slot; i++) {
         table->shard.data[move->slot[i]] = (uint8_t)move->to;
     }
     table->version = number;
-    table->move = NULL;
-    gabion__slot_move__free_unpacked(move, NULL);
+    table->move = nullptr;
+    gabion__slot_move__free_unpacked(move, nullptr);
     map->version++;
     return 0;
 }

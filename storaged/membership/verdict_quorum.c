@@ -120,7 +120,7 @@ int verdict_quorum_confirm(const struct replica_set *set,
     int rc = 0;
 
     assert(n <= CLASSIFY_OBJECTS_MAX);
-    if (ballot == NULL) {
+    if (ballot == nullptr) {
         return -ENOMEM;
     }
     ballot->claims = claims;

@@ -34,7 +34,7 @@ const struct log_entry *entry_list_get(const struct entry_list *list,
                                        uint64_t index)
 {
     if (index < list->first || index - list->first >= list->n) {
-        return NULL;
+        return nullptr;
     }
     return &list->entries[index - list->first];
 }
@@ -43,7 +43,7 @@ uint64_t entry_list_term(const struct entry_list *list, uint64_t index)
 {
     const struct log_entry *entry = entry_list_get(list, index);
 
-    return entry != NULL ? entry->term : 0;
+    return entry != nullptr ? entry->term : 0;
 }
 
 int entry_list_append(struct entry_list *list, const struct log_entry *entry)
@@ -57,7 +57,7 @@ int entry_list_append(struct entry_list *list, const struct log_entry *entry)
     }
     added = &list->entries[list->n++];
     *added = *entry;
-    if (added->data != NULL) {
+    if (added->data != nullptr) {
         added->size = (uint32_t)added->data->size;
         list->memory += added->size + BUF_OVERHEAD;
     } else {
@@ -69,10 +69,10 @@ int entry_list_append(struct entry_list *list, const struct log_entry *entry)
 
 static void free_data(struct entry_list *list, struct log_entry *entry)
 {
-    if (entry->data != NULL) {
+    if (entry->data != nullptr) {
         list->memory -= entry->size + BUF_OVERHEAD;
         buf_unref(entry->data);
-        entry->data = NULL;
+        entry->data = nullptr;
     }
 }
 
@@ -111,7 +111,7 @@ static void shrink(struct entry_list *list)
         return;
     }
     entries = reallocarray(list->entries, capacity, sizeof *entries);
-    if (entries != NULL) {
+    if (entries != nullptr) {
         list->entries = entries;
         list->capacity = capacity;
     }
@@ -146,10 +146,10 @@ const struct log_entry *entry_list_change(const struct entry_list *list,
 {
     const struct log_entry *entry;
 
-    for (; (entry = entry_list_get(list, index)) != NULL; index--) {
+    for (; (entry = entry_list_get(list, index)) != nullptr; index--) {
         if (entry->kind == ENTRY_CHANGE) {
             return entry;
         }
     }
-    return NULL;
+    return nullptr;
 }

@@ -34,7 +34,7 @@
 static struct follower_batch *find_batch(struct raft_group *group,
                                          uint64_t replica)
 {
-    struct follower_batch *oldest = NULL;
+    struct follower_batch *oldest = nullptr;
 
     for (size_t i = 0; i < RAFT_MEMBERS_MAX; i++) {
         struct follower_batch *batch = &group->batches[i];
@@ -43,12 +43,12 @@ static struct follower_batch *find_batch(struct raft_group *group,
             return batch;
         }
         if (batch->append.n_entries == 0 &&
-            (oldest == NULL || batch->replica == 0 ||
+            (oldest == nullptr || batch->replica == 0 ||
              (oldest->replica != 0 && batch->sent_ms < oldest->sent_ms))) {
             oldest = batch;
         }
     }
-    if (oldest != NULL) {
+    if (oldest != nullptr) {
         *oldest = (struct follower_batch){ .replica = replica };
     }
     return oldest;
@@ -98,7 +98,7 @@ static bool is_new_entry(const struct raft_group *group,
 {
     uint64_t last = entry_list_last(&group->log);
 
-    return group->submitting != NULL && append->n_entries == 1 &&
+    return group->submitting != nullptr && append->n_entries == 1 &&
            append->prev_log_index + 1 == last &&
            entry_list_get(&group->log, last)->kind == ENTRY_OPS;
 }
@@ -116,9 +116,9 @@ int group_batch_message(struct raft_group *group, struct raft_message *message)
 {
     struct follower_batch *batch = group->raft.state == RAFT_LEADER
                                        ? find_batch(group, message->server_id)
-                                       : NULL;
+                                       : nullptr;
 
-    if (batch != NULL && batch->append.n_entries > 0 &&
+    if (batch != nullptr && batch->append.n_entries > 0 &&
         !continues(batch, message)) {
         int rc = send_batch(group, batch);
 
@@ -126,7 +126,7 @@ int group_batch_message(struct raft_group *group, struct raft_message *message)
             return rc;
         }
     }
-    if (batch == NULL || message->type != RAFT_APPEND_ENTRIES) {
+    if (batch == nullptr || message->type != RAFT_APPEND_ENTRIES) {
         return group_send(group, message);
     }
     add_message(batch, message);
@@ -163,7 +163,7 @@ void group_batch_update(struct raft_group *group,
     if ((update->flags & (RAFT_UPDATE_COMMIT_INDEX)) != 0) {
         group->waiting_since_ms = group->now_ms;
         note_commit(group, commit);
-    } else if (group->submitting != NULL &&
+    } else if (group->submitting != nullptr &&
                commit + 1 == entry_list_last(&group->log)) {
         group->waiting_since_ms = group->now_ms;
     }

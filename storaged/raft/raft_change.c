@@ -14,7 +14,7 @@ void group_members(const struct raft_group *group,
     for (unsigned i = 0; i < conf->n && i < RAFT_MEMBERS_MAX; i++) {
         ret_members->member[ret_members->n++] = (struct raft_member){
             .id = conf->servers[i].id,
-            .node = (uint32_t)strtoul(conf->servers[i].address, NULL, 10),
+            .node = (uint32_t)strtoul(conf->servers[i].address, nullptr, 10),
             .role = (enum member_role)conf->servers[i].role,
         };
     }
@@ -28,7 +28,7 @@ bool group_is_sole_voter(const struct raft_group *group,
 {
     const struct raft_member *self = raft_members_find(members, group->replica);
 
-    return self != NULL && self->role == MEMBER_VOTER &&
+    return self != nullptr && self->role == MEMBER_VOTER &&
            raft_members_voters(members) == 1;
 }
 

@@ -74,7 +74,7 @@ static void adapt_election_timeout(struct raft_group *group)
     struct raft *raft = &group->raft;
     const _Atomic uint32_t *round_trip_ms = group->config.round_trip_ms;
     unsigned base_ms = group->config.election_ms +
-                       (round_trip_ms != NULL ? 2 * *round_trip_ms : 0);
+                       (round_trip_ms != nullptr ? 2 * *round_trip_ms : 0);
     unsigned ms = MAX(raft->election_timeout, base_ms);
 
     if (raft->state == RAFT_LEADER ||
@@ -116,8 +116,8 @@ static int copy_log(struct raft_group *group, const struct raft_saved *saved)
         struct log_entry entry = saved->entries[i];
 
         entry.serial = 0;
-        assert(entry.data != NULL || entry.index <= group->delivered);
-        entry.data = entry.data != NULL ? buf_ref(entry.data) : NULL;
+        assert(entry.data != nullptr || entry.index <= group->delivered);
+        entry.data = entry.data != nullptr ? buf_ref(entry.data) : nullptr;
         if (entry_list_append(&group->log, &entry) != 0) {
             buf_unref(entry.data);
             return -ENOMEM;
@@ -137,12 +137,12 @@ static int start_entries(const struct raft_group *group,
     void *batch;
 
     if (n == 0) {
-        *ret_entries = NULL;
+        *ret_entries = nullptr;
         return 0;
     }
     out = raft_calloc(n, sizeof *out);
     batch = raft_malloc(8);
-    if (out == NULL || batch == NULL) {
+    if (out == nullptr || batch == nullptr) {
         raft_free(out);
         raft_free(batch);
         return -ENOMEM;
@@ -150,7 +150,7 @@ static int start_entries(const struct raft_group *group,
     for (size_t i = 0; i < n; i++) {
         out[i].term = in[i].term;
         out[i].type = (enum raft_entry_type)in[i].kind;
-        if (in[i].data != NULL) {
+        if (in[i].data != nullptr) {
             out[i].buf.base = in[i].data->data;
             out[i].buf.len = in[i].data->size;
         }
@@ -181,7 +181,7 @@ static bool starts_alone(const struct raft_group *group,
         entry_list_change(&group->log, entry_list_last(&group->log));
     struct raft_members members = saved->snapshot.members;
 
-    if (change != NULL &&
+    if (change != nullptr &&
         raft_members_decode(change->data->data, change->data->size, &members) !=
             0) {
         return false;
@@ -226,7 +226,7 @@ static int start(struct raft_group *group, const struct raft_saved *saved)
             return rc; /* libraft has freed the entries */
         }
     }
-    if (entries != NULL) {
+    if (entries != nullptr) {
         raft_free(entries[0].batch);
         raft_free(entries);
     }
@@ -241,7 +241,8 @@ static int init_raft(struct raft_group *group)
     /* raft_init() leaves some fields uninitialised. */
     memset(&group->raft, 0, sizeof group->raft);
     raft_members_address(group->replica, config->node, address);
-    if (raft_init(&group->raft, NULL, NULL, group->replica, address) != 0) {
+    if (raft_init(&group->raft, nullptr, nullptr, group->replica, address) !=
+        0) {
         return -ENOMEM;
     }
     raft_seed(&group->raft, config->seed);
@@ -277,11 +278,12 @@ int raft_group_new(const struct raft_group_config *config,
     struct raft_group *group;
     int rc;
 
-    if (raft_saved_check(saved, NULL) != 0 || applied < saved->snapshot.index) {
+    if (raft_saved_check(saved, nullptr) != 0 ||
+        applied < saved->snapshot.index) {
         return -EINVAL;
     }
     group = calloc(1, sizeof *group);
-    if (group == NULL) {
+    if (group == nullptr) {
         return -ENOMEM;
     }
     group->config = *config;
@@ -313,14 +315,14 @@ int raft_group_new(const struct raft_group_config *config,
 
 void raft_group_free(struct raft_group *group)
 {
-    if (group == NULL) {
+    if (group == nullptr) {
         return;
     }
     assert(!group->is_busy);
-    raft_close(&group->raft, NULL);
+    raft_close(&group->raft, nullptr);
     entry_list_close(&group->log);
     for (size_t i = 0; i < group->n_held; i++) {
-        gabion__raft_message__free_unpacked(group->held[i].message, NULL);
+        gabion__raft_message__free_unpacked(group->held[i].message, nullptr);
     }
     free(group->held);
     free(group);
@@ -383,9 +385,9 @@ static void forget_leader(struct raft_group *group)
     struct raft *raft = &group->raft;
 
     assert(raft->state == RAFT_FOLLOWER);
-    if (raft->follower_state.current_leader.address != NULL && GUARD(G13)) {
+    if (raft->follower_state.current_leader.address != nullptr && GUARD(G13)) {
         raft_free(raft->follower_state.current_leader.address);
-        raft->follower_state.current_leader.address = NULL;
+        raft->follower_state.current_leader.address = nullptr;
         raft->follower_state.current_leader.id = 0;
     }
 }
@@ -552,7 +554,7 @@ static int make_pointer(const struct raft_group *group,
     *ret_pointer = group->snapshot;
     ret_pointer->index = index;
     ret_pointer->term = entry_list_term(&group->log, index);
-    if (change == NULL) {
+    if (change == nullptr) {
         return group->snapshot.index > 0 ? 0 : -EBADMSG;
     }
     ret_pointer->members_index = change->index;
@@ -613,7 +615,7 @@ static int snapshot_if_allowed(struct raft_group *group,
     } else if (index < group->snapshot.index || index > group->delivered ||
                index > raft_commit_index(&group->raft) ||
                index > group->raft.last_stored ||
-               entry_list_get(&group->log, index) == NULL) {
+               entry_list_get(&group->log, index) == nullptr) {
         rc = -EINVAL;
     } else {
         rc = take_snapshot(group, index, trailing_max);
@@ -642,7 +644,7 @@ int raft_group_shorten(struct raft_group *group,
     uint64_t n = 0;
 
     while (n < group->config.trailing &&
-           (entry = entry_list_get(&group->log, index - n)) != NULL) {
+           (entry = entry_list_get(&group->log, index - n)) != nullptr) {
         bytes += entry->size;
         if (bytes > size && index - n < needed) {
             break;
@@ -664,7 +666,7 @@ uint64_t raft_group_release(struct raft_group *group, uint64_t bytes)
     while (log->memory > bytes) {
         const struct log_entry *entry = entry_list_get(log, log->released + 1);
 
-        if (entry == NULL || entry->index > group->delivered ||
+        if (entry == nullptr || entry->index > group->delivered ||
             entry->serial > group->persisted) {
             break;
         }
@@ -724,7 +726,7 @@ static void get_leader(const struct raft_group *group,
 
         status->leader = group->raft.follower_state.current_leader.id;
         status->leader_node =
-            address != NULL ? (uint32_t)strtoul(address, NULL, 10) : 0;
+            address != nullptr ? (uint32_t)strtoul(address, nullptr, 10) : 0;
     }
 }
 
@@ -750,7 +752,7 @@ void raft_group_get_status(const struct raft_group *group,
     get_leader(group, &status);
     group_members(group, &status.members);
     self = raft_members_find(&status.members, group->replica);
-    status.is_voter = self != NULL && self->role == MEMBER_VOTER;
+    status.is_voter = self != nullptr && self->role == MEMBER_VOTER;
     status.behind = group_find_behind(group, &status.members);
     status.can_change_members = group_can_change_members(group);
     *ret_status = status;

@@ -26,7 +26,7 @@ static struct lagging_follower *find_laggard(struct raft_group *group,
             return &group->lagging[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* A free slot, or else that of the follower that replied longest ago, which has
@@ -45,7 +45,7 @@ static struct lagging_follower *find_slot(struct raft_group *group)
 
 void group_note_offer(struct raft_group *group, uint64_t replica)
 {
-    if (find_laggard(group, replica) == NULL) {
+    if (find_laggard(group, replica) == nullptr) {
         *find_slot(group) = (struct lagging_follower){ replica, group->now_ms };
     }
 }
@@ -55,7 +55,7 @@ static void note_reply(struct raft_group *group, uint64_t replica)
     struct lagging_follower *lagging_follower = find_laggard(group, replica);
     uint64_t match;
 
-    if (lagging_follower == NULL) {
+    if (lagging_follower == nullptr) {
         return;
     }
     lagging_follower->replied_ms = group->now_ms;

@@ -50,12 +50,12 @@ static bool lends_entries(struct raft *raft)
 int raft_library_check(struct errmsg *msg)
 {
     struct raft raft = { 0 };
-    int rc = raft_init(&raft, NULL, NULL, 1, "1") == 0 ? 0 : -ENOMEM;
+    int rc = raft_init(&raft, nullptr, nullptr, 1, "1") == 0 ? 0 : -ENOMEM;
 
     if (rc == 0) {
         rc = start_alone(&raft);
         rc = rc == 0 && !lends_entries(&raft) ? -ENOTSUP : rc;
-        raft_close(&raft, NULL);
+        raft_close(&raft, nullptr);
     }
     if (rc == -ENOTSUP) {
         errmsg_set(msg, "the installed libraft differs from version 0.22.1, so "

@@ -66,15 +66,15 @@ struct buf *replica_load(void *context, const struct log_entry *entry)
 {
     struct node_replica *replica = context;
     struct raft_node *node = replica->node;
-    struct buf *data = NULL;
+    struct buf *data = nullptr;
     int rc = 0;
 
     if (node->loaded_bytes > node->config.memory / 2 ||
         !clock_mutex_lock(&node->log_lock, clock_mono_ms() + LOAD_WAIT_MS)) {
         node->loaded_bytes = UINT64_MAX;
-        return NULL;
+        return nullptr;
     }
-    if (node->log != NULL) {
+    if (node->log != nullptr) {
         rc = raft_log_read(node->log, replica->group, entry, &data);
     }
     (void)pthread_mutex_unlock(&node->log_lock);
@@ -90,7 +90,7 @@ struct buf *replica_load(void *context, const struct log_entry *entry)
 static uint64_t backlog_of(const struct node_replica *replica)
 {
     return replica->state == REPLICA_RUNNING &&
-                   replica->machine->backlog != NULL
+                   replica->machine->backlog != nullptr
                ? replica->machine->backlog(replica->context)
                : 0;
 }
@@ -159,7 +159,7 @@ void replica_report_quiet(struct node_replica *replica)
         return;
     }
     if (replica->period_bytes < QUIET_BYTES &&
-        replica->machine->quiet != NULL) {
+        replica->machine->quiet != nullptr) {
         replica->machine->quiet(replica->context, trim_index(replica));
     }
     replica->period_begin_ms = node->now_ms;

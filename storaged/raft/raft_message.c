@@ -17,7 +17,7 @@ static int encode_request_vote(const struct raft_request_vote *in,
 {
     Gabion__RaftRequestVote *body = malloc(sizeof *body);
 
-    if (body == NULL) {
+    if (body == nullptr) {
         return -ENOMEM;
     }
     gabion__raft_request_vote__init(body);
@@ -37,7 +37,7 @@ static int encode_request_vote_result(const struct raft_request_vote_result *in,
 {
     Gabion__RaftRequestVoteResult *body = malloc(sizeof *body);
 
-    if (body == NULL) {
+    if (body == nullptr) {
         return -ENOMEM;
     }
     gabion__raft_request_vote_result__init(body);
@@ -56,15 +56,15 @@ static Gabion__RaftEntry *encode_entry(const struct log_entry *entry)
 {
     Gabion__RaftEntry *out = malloc(sizeof *out);
 
-    if (out == NULL) {
-        return NULL;
+    if (out == nullptr) {
+        return nullptr;
     }
     gabion__raft_entry__init(out);
     out->term = entry->term;
     out->kind = entry->kind;
     if (wire_copy(&out->data, entry->data->data, entry->data->size) != 0) {
         free(out);
-        return NULL;
+        return nullptr;
     }
     return out;
 }
@@ -77,18 +77,18 @@ static int encode_entries(const struct raft_sender *sender,
         return 0;
     }
     body->entry = calloc(in->n_entries, sizeof(Gabion__RaftEntry *));
-    if (body->entry == NULL) {
+    if (body->entry == nullptr) {
         return -ENOMEM;
     }
     for (unsigned i = 0; i < in->n_entries; i++) {
         const struct log_entry *entry =
             entry_list_get(sender->log, in->prev_log_index + 1 + i);
 
-        if (entry == NULL) {
+        if (entry == nullptr) {
             return -EBADMSG;
         }
         body->entry[i] = encode_entry(entry);
-        if (body->entry[i] == NULL) {
+        if (body->entry[i] == nullptr) {
             return -ENOMEM;
         }
         body->n_entry++;
@@ -102,7 +102,7 @@ static int encode_append_entries(const struct raft_sender *sender,
 {
     Gabion__RaftAppendEntries *body = malloc(sizeof *body);
 
-    if (body == NULL) {
+    if (body == nullptr) {
         return -ENOMEM;
     }
     gabion__raft_append_entries__init(body);
@@ -122,7 +122,7 @@ static int encode_append_entries_result(
 {
     Gabion__RaftAppendEntriesResult *body = malloc(sizeof *body);
 
-    if (body == NULL) {
+    if (body == nullptr) {
         return -ENOMEM;
     }
     gabion__raft_append_entries_result__init(body);
@@ -150,7 +150,7 @@ static int encode_install_snapshot(const struct raft_sender *sender,
         return -EBADMSG;
     }
     body = malloc(sizeof *body);
-    if (body == NULL) {
+    if (body == nullptr) {
         return -ENOMEM;
     }
     gabion__raft_install_snapshot__init(body);
@@ -174,7 +174,7 @@ static int encode_timeout_now(const struct raft_timeout_now *in,
 {
     Gabion__RaftTimeoutNow *body = malloc(sizeof *body);
 
-    if (body == NULL) {
+    if (body == nullptr) {
         return -ENOMEM;
     }
     gabion__raft_timeout_now__init(body);
@@ -217,7 +217,7 @@ int raft_message_encode(const struct raft_sender *sender,
     Gabion__RaftMessage *out = malloc(sizeof *out);
     int rc;
 
-    if (out == NULL) {
+    if (out == nullptr) {
         return -ENOMEM;
     }
     gabion__raft_message__init(out);
@@ -227,11 +227,11 @@ int raft_message_encode(const struct raft_sender *sender,
     out->from_node = sender->node;
     rc = encode_body(sender, message, out);
     if (rc != 0) {
-        gabion__raft_message__free_unpacked(out, NULL);
+        gabion__raft_message__free_unpacked(out, nullptr);
         return rc;
     }
     /* The address has the form "NODE/ID". */
-    *ret_node = (uint32_t)strtoul(message->server_address, NULL, 10);
+    *ret_node = (uint32_t)strtoul(message->server_address, nullptr, 10);
     *ret_message = out;
     return 0;
 }
@@ -257,7 +257,7 @@ static int raft_message_entries(Gabion__RaftEntry *const *entries,
     size_t at = 0;
 
     if (n == 0) {
-        *ret_entries = NULL;
+        *ret_entries = nullptr;
         return 0;
     }
     for (size_t i = 0; i < n; i++) {
@@ -265,7 +265,7 @@ static int raft_message_entries(Gabion__RaftEntry *const *entries,
     }
     out = raft_calloc(n, sizeof *out);
     batch = raft_malloc(size);
-    if (out == NULL || batch == NULL) {
+    if (out == nullptr || batch == nullptr) {
         raft_free(out);
         raft_free(batch);
         return -ENOMEM;
@@ -352,7 +352,7 @@ static int decode_append_entries(const Gabion__RaftAppendEntries *in,
         .leader_commit = in->leader_commit,
         .n_entries = (unsigned)n,
     };
-    return raft_message_entries(n > 0 ? in->entry + skip : NULL, n,
+    return raft_message_entries(n > 0 ? in->entry + skip : nullptr, n,
                                 &out->append_entries.entries);
 }
 
@@ -472,19 +472,19 @@ int raft_frame_pack(uint64_t cluster,
     frame.cluster = cluster;
     frame.n_message = n;
     frame.message = calloc(n > 0 ? n : 1, sizeof(Gabion__RaftMessage *));
-    if (frame.message == NULL) {
+    if (frame.message == nullptr) {
         return -ENOMEM;
     }
     for (size_t i = 0; i < n; i++) {
         frame.message[i] = messages[i];
     }
     data = buf_new(gabion__raft_frame__get_packed_size(&frame));
-    if (data != NULL) {
+    if (data != nullptr) {
         (void)gabion__raft_frame__pack(&frame, data->data);
         *ret_data = data;
     }
     free(frame.message);
-    return data != NULL ? 0 : -ENOMEM;
+    return data != nullptr ? 0 : -ENOMEM;
 }
 
 static int check_frame(const Gabion__RaftFrame *frame,
@@ -519,16 +519,16 @@ int raft_frame_unpack(const void *bytes,
                       struct errmsg *msg)
 {
     Gabion__RaftFrame *frame =
-        gabion__raft_frame__unpack(NULL, size, (const uint8_t *)bytes);
+        gabion__raft_frame__unpack(nullptr, size, (const uint8_t *)bytes);
     int rc;
 
-    if (frame == NULL) {
+    if (frame == nullptr) {
         errmsg_set(msg, "not a frame of Raft messages");
         return -EBADMSG;
     }
     rc = check_frame(frame, cluster, msg);
     if (rc != 0) {
-        gabion__raft_frame__free_unpacked(frame, NULL);
+        gabion__raft_frame__free_unpacked(frame, nullptr);
         return rc;
     }
     *ret_frame = frame;
@@ -547,7 +547,7 @@ int raft_opening_pack(const struct raft_opening *opening, struct buf **ret_data)
     message.to_node = opening->to_node;
     message.stream = opening->stream;
     data = buf_new(gabion__raft_opening__get_packed_size(&message));
-    if (data == NULL) {
+    if (data == nullptr) {
         return -ENOMEM;
     }
     (void)gabion__raft_opening__pack(&message, data->data);
@@ -591,17 +591,17 @@ int raft_opening_unpack(const void *bytes,
                         struct errmsg *msg)
 {
     Gabion__RaftOpening *message =
-        gabion__raft_opening__unpack(NULL, size, (const uint8_t *)bytes);
+        gabion__raft_opening__unpack(nullptr, size, (const uint8_t *)bytes);
     struct raft_opening opening;
     int rc;
 
-    if (message == NULL) {
+    if (message == nullptr) {
         errmsg_set(msg, "invalid stream opening");
         return -EBADMSG;
     }
     opening = (struct raft_opening){ message->cluster, message->from_node,
                                      message->to_node, message->stream };
-    gabion__raft_opening__free_unpacked(message, NULL);
+    gabion__raft_opening__free_unpacked(message, nullptr);
     rc = check_opening(&opening, cluster, node, msg);
     if (rc == 0) {
         *ret_opening = opening;

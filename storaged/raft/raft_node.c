@@ -41,7 +41,7 @@ void node_notify_log_failed(struct raft_node *node)
 static void post_locked(struct raft_node *node, struct node_job *job)
 {
     job->is_done = false;
-    job->next = NULL;
+    job->next = nullptr;
     *node->inbox.input.jobs_end = job;
     node->inbox.input.jobs_end = &job->next;
     node_wake_locked(node);
@@ -89,8 +89,8 @@ void raft_node_receive(struct raft_node *node, Gabion__RaftFrame *frame)
     struct node_frame *item = malloc(sizeof *item);
     struct node_input *input = &node->inbox.input;
 
-    if (item == NULL) { /* dropped, like a frame lost in the network */
-        gabion__raft_frame__free_unpacked(frame, NULL);
+    if (item == nullptr) { /* dropped, like a frame lost in the network */
+        gabion__raft_frame__free_unpacked(frame, nullptr);
         return;
     }
     *item = (struct node_frame){ .frame = frame };
@@ -98,12 +98,12 @@ void raft_node_receive(struct raft_node *node, Gabion__RaftFrame *frame)
     if (node->inbox.state != NODE_STOPPED) {
         *input->frames_end = item;
         input->frames_end = &item->next;
-        item = NULL;
+        item = nullptr;
         node_wake_locked(node);
     }
     (void)pthread_mutex_unlock(&node->inbox.lock);
-    if (item != NULL) {
-        gabion__raft_frame__free_unpacked(frame, NULL);
+    if (item != nullptr) {
+        gabion__raft_frame__free_unpacked(frame, nullptr);
         free(item);
     }
 }
@@ -114,7 +114,7 @@ void raft_node_submit(struct raft_node *node,
     struct node_input *input = &node->inbox.input;
     bool is_stopped;
 
-    submission->next = NULL;
+    submission->next = nullptr;
     (void)pthread_mutex_lock(&node->inbox.lock);
     is_stopped = node->inbox.state == NODE_STOPPED;
     if (!is_stopped) {
@@ -140,7 +140,7 @@ static bool run_call(struct raft_node *node, struct node_job *job)
     const struct call_job *call = (const struct call_job *)job;
     struct node_replica *replica = node_find(node, job->group);
 
-    if (replica == NULL || replica->state != REPLICA_RUNNING) {
+    if (replica == nullptr || replica->state != REPLICA_RUNNING) {
         job->rc = -ENOENT;
         return true;
     }
@@ -169,7 +169,7 @@ void raft_node_fail(struct raft_node *node, uint32_t group, const char *why)
 
     (void)pthread_mutex_lock(&node->table_lock);
     replica = node_find(node, group);
-    if (replica != NULL && replica->has_view && !replica->wants_fail) {
+    if (replica != nullptr && replica->has_view && !replica->wants_fail) {
         is_new = true;
         replica->wants_fail = true;
         errmsg_set(&replica->fail_why, "%s", why);
@@ -192,7 +192,7 @@ int raft_node_view(struct raft_node *node,
 
     LOCK_GUARD(&node->table_lock);
     replica = node_find(node, group);
-    if (replica != NULL && replica->has_view) {
+    if (replica != nullptr && replica->has_view) {
         *ret_view = replica->view;
         rc = 0;
     }
@@ -244,7 +244,7 @@ void raft_node_resign(struct raft_node *node, int64_t deadline_ms)
     uint32_t group;
 
     for (uint32_t from = 0; find_led(node, from, &group); from = group + 1) {
-        int refused = raft_node_call(node, group, transfer, NULL);
+        int refused = raft_node_call(node, group, transfer, nullptr);
 
         (void)refused; /* without a successor, it leads until it stops */
     }
@@ -309,14 +309,14 @@ static void set_defaults(struct raft_node *node)
 
 static void init_locks(struct raft_node *node)
 {
-    (void)pthread_mutex_init(&node->inbox.lock, NULL);
+    (void)pthread_mutex_init(&node->inbox.lock, nullptr);
     clock_cond_init(&node->inbox.wake);
-    (void)pthread_cond_init(&node->inbox.done, NULL);
-    (void)pthread_mutex_init(&node->writer.lock, NULL);
-    (void)pthread_cond_init(&node->writer.idle, NULL);
-    (void)pthread_mutex_init(&node->restarter.lock, NULL);
-    (void)pthread_mutex_init(&node->log_lock, NULL);
-    (void)pthread_mutex_init(&node->table_lock, NULL);
+    (void)pthread_cond_init(&node->inbox.done, nullptr);
+    (void)pthread_mutex_init(&node->writer.lock, nullptr);
+    (void)pthread_cond_init(&node->writer.idle, nullptr);
+    (void)pthread_mutex_init(&node->restarter.lock, nullptr);
+    (void)pthread_mutex_init(&node->log_lock, nullptr);
+    (void)pthread_mutex_init(&node->table_lock, nullptr);
     clock_cond_init(&node->view_changed);
 }
 
@@ -327,7 +327,7 @@ int raft_node_new(const struct raft_node_config *config,
     struct raft_node *node = calloc(1, sizeof *node);
     int rc;
 
-    if (node == NULL) {
+    if (node == nullptr) {
         errmsg_set(msg, "out of memory");
         return -ENOMEM;
     }
@@ -338,7 +338,7 @@ int raft_node_new(const struct raft_node_config *config,
     node->now_ms = (uint64_t)clock_mono_ms();
     node->config = *config;
     node->path = strdup(config->path);
-    if (node->path == NULL) {
+    if (node->path == nullptr) {
         errmsg_set(msg, "out of memory");
         raft_node_free(node);
         return -ENOMEM;
@@ -364,7 +364,8 @@ int raft_node_start(struct raft_node *node)
         (void)pthread_mutex_lock(&node->inbox.lock);
         assert(node->inbox.state == NODE_NEW);
         node->next_due_ms = 0; /* process the added replicas immediately */
-        if (pthread_create(&node->thread, NULL, node_raft_thread, node) == 0) {
+        if (pthread_create(&node->thread, nullptr, node_raft_thread, node) ==
+            0) {
             node->inbox.state = NODE_RUNNING;
         } else {
             rc = -EAGAIN;
@@ -384,9 +385,9 @@ static void cancel_all(struct raft_node *node)
     for (size_t i = 0; i < node->n_replicas; i++) {
         struct node_replica *replica = node->replicas[i];
 
-        if (replica->leaving != NULL) {
+        if (replica->leaving != nullptr) {
             node_job_done(node, replica->leaving, -ECANCELED);
-            replica->leaving = NULL;
+            replica->leaving = nullptr;
         }
         replica_halt(replica);
     }
@@ -408,7 +409,7 @@ void raft_node_stop(struct raft_node *node)
     }
     (void)pthread_mutex_unlock(&node->inbox.lock);
     if (state == NODE_RUNNING) {
-        (void)pthread_join(node->thread, NULL);
+        (void)pthread_join(node->thread, nullptr);
         worker_stop(&node->restarter.worker);
         node_finish_writing(node);
         worker_stop(&node->writer.worker);
@@ -420,7 +421,7 @@ void raft_node_stop(struct raft_node *node)
 
 void raft_node_free(struct raft_node *node)
 {
-    if (node == NULL) {
+    if (node == nullptr) {
         return;
     }
     assert(node->inbox.state == NODE_NEW || node->inbox.state == NODE_STOPPED);
@@ -432,7 +433,7 @@ void raft_node_free(struct raft_node *node)
     for (size_t i = 0; i < node->n_peers; i++) {
         for (size_t k = 0; k < node->peers[i].n_messages; k++) {
             gabion__raft_message__free_unpacked(node->peers[i].messages[k],
-                                                NULL);
+                                                nullptr);
         }
         free(node->peers[i].messages);
     }

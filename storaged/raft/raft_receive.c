@@ -32,7 +32,7 @@ static int settle_before(struct raft_group *group,
         pending >= index || group->installing ||
         known_term(group, append->prev_log_index) != append->prev_log_term ||
         entry_list_term(&group->log, index) == append->entries[0].term ||
-        entry_list_get(&group->log, pending) == NULL) {
+        entry_list_get(&group->log, pending) == nullptr) {
         return 0;
     }
     return group_commit_change(group, pending);
@@ -119,7 +119,7 @@ static int answer_compacted(struct raft_group *group,
     append.prev_log_index = group->snapshot.index;
     append.prev_log_term = group->snapshot.term;
     append.n_entry = 0;
-    append.entry = NULL;
+    append.entry = nullptr;
     if (append.leader_commit > append.prev_log_index) {
         append.leader_commit = append.prev_log_index;
     }

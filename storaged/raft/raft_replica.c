@@ -34,7 +34,7 @@ struct node_replica *node_find(struct raft_node *node, uint32_t group)
     }
     return low < node->n_replicas && node->replicas[low]->group == group
                ? node->replicas[low]
-               : NULL;
+               : nullptr;
 }
 
 /* --------------------------------------------------------- group callbacks */
@@ -44,7 +44,7 @@ static void on_persist(void *context, const struct raft_write *write)
     struct node_replica *replica = context;
 
     /* A follower that trims its log must not expect a heartbeat any sooner. */
-    if (replica->raft != NULL && raft_group_is_leader(replica->raft)) {
+    if (replica->raft != nullptr && raft_group_is_leader(replica->raft)) {
         raft_idle_wake(&replica->idle, replica->node->now_ms);
     }
     if (replica->broken == 0) {
@@ -72,7 +72,7 @@ static struct handover *add_handover(struct node_replica *replica,
         ARRAY_RESERVE(&replica->handovers, &replica->handovers_capacity,
                       replica->n_handovers + 1) != 0) {
         replica->broken = -ENOMEM;
-        return NULL;
+        return nullptr;
     }
     handover = &replica->handovers[replica->n_handovers++];
     *handover = (struct handover){ .kind = kind };
@@ -84,12 +84,12 @@ static void on_apply(void *context, const struct log_entry *entries, size_t n)
     struct node_replica *replica = context;
     struct handover *last = replica->n_handovers > 0 && replica->broken == 0
                                 ? &replica->handovers[replica->n_handovers - 1]
-                                : NULL;
+                                : nullptr;
 
-    if (last == NULL || last->kind != HANDOVER_APPLY) {
+    if (last == nullptr || last->kind != HANDOVER_APPLY) {
         last = add_handover(replica, HANDOVER_APPLY);
     }
-    for (size_t i = 0; i < n && last != NULL; i++) {
+    for (size_t i = 0; i < n && last != nullptr; i++) {
         struct log_entry *entry;
 
         if (ARRAY_RESERVE(&replica->entries, &replica->entries_capacity,
@@ -113,11 +113,11 @@ static void on_install(void *context,
     struct node_replica *replica = context;
     struct handover *handover = add_handover(replica, HANDOVER_INSTALL);
 
-    if (handover == NULL) {
+    if (handover == nullptr) {
         return;
     }
     handover->pointer = malloc(sizeof *handover->pointer);
-    if (handover->pointer == NULL) {
+    if (handover->pointer == nullptr) {
         replica->broken = -ENOMEM;
         return;
     }
@@ -130,7 +130,7 @@ static void on_role(void *context, enum group_role role, uint64_t term)
 {
     struct handover *handover = add_handover(context, HANDOVER_ROLE);
 
-    if (handover != NULL) {
+    if (handover != nullptr) {
         handover->role = role;
         handover->term = term;
     }
@@ -337,7 +337,7 @@ void replica_halt(struct node_replica *replica)
     withdraw(replica);
     writer_purge(replica->node, replica->start_id);
     raft_group_free(replica->raft);
-    replica->raft = NULL;
+    replica->raft = nullptr;
     replica->is_touched = false;
     drop_handovers(replica);
 }
@@ -385,7 +385,7 @@ void replica_fail(struct node_replica *replica, const char *why)
 
 void replica_free(struct node_replica *replica)
 {
-    if (replica->raft != NULL) {
+    if (replica->raft != nullptr) {
         replica_halt(replica);
     }
     raft_saved_close(&replica->saved);

@@ -27,13 +27,13 @@ static int load_locked(struct raft_node *node,
     struct raft_log *log = node->log;
     int rc;
 
-    if (log == NULL || raft_log_has_failed(log)) {
+    if (log == nullptr || raft_log_has_failed(log)) {
         errmsg_set(msg,
                    "the Raft log is out of service after an earlier error");
         return -EIO;
     }
     rc = raft_log_load_outline(log, group, ret_saved, msg);
-    if (rc != -ENOENT || first == NULL) {
+    if (rc != -ENOENT || first == nullptr) {
         return rc;
     }
     rc = raft_log_begin(log);
@@ -58,7 +58,7 @@ static int load(struct raft_node *node,
 
     (void)pthread_mutex_lock(&node->log_lock);
     rc = load_locked(node, group, first, ret_saved, msg);
-    if (node->log != NULL && raft_log_has_failed(node->log)) {
+    if (node->log != nullptr && raft_log_has_failed(node->log)) {
         node_notify_log_failed(node);
     }
     (void)pthread_mutex_unlock(&node->log_lock);
@@ -82,10 +82,10 @@ static int load_unapplied(const struct node_replica *replica,
     for (size_t i = 0; i < saved->n_entries && rc == 0; i++) {
         struct log_entry *entry = &saved->entries[i];
 
-        if (entry->data == NULL && entry->index > replica->applied) {
-            rc = node->log != NULL ? raft_log_read(node->log, replica->group,
-                                                   entry, &entry->data)
-                                   : -EIO;
+        if (entry->data == nullptr && entry->index > replica->applied) {
+            rc = node->log != nullptr ? raft_log_read(node->log, replica->group,
+                                                      entry, &entry->data)
+                                      : -EIO;
         }
     }
     (void)pthread_mutex_unlock(&node->log_lock);
@@ -109,7 +109,7 @@ static int prepare(struct node_replica *replica,
     if (rc != 0) {
         return rc;
     }
-    if (replica->machine->expect != NULL) {
+    if (replica->machine->expect != nullptr) {
         replica->machine->expect(replica->context, saved.snapshot.index);
     }
     rc = replica->machine->start(replica->context, &replica->applied, msg);
@@ -178,8 +178,9 @@ static bool run_reserve(struct raft_node *node, struct node_job *job)
 {
     const struct add_job *add = (const struct add_job *)job;
 
-    job->rc = node_find(node, job->group) != NULL ? -EEXIST
-                                                  : insert(node, add->replica);
+    job->rc = node_find(node, job->group) != nullptr
+                  ? -EEXIST
+                  : insert(node, add->replica);
     return true;
 }
 
@@ -269,10 +270,10 @@ int raft_node_add(struct raft_node *node,
     struct node_replica *replica = calloc(1, sizeof *replica);
     struct errmsg unheard;
 
-    if (msg == NULL) {
+    if (msg == nullptr) {
         msg = &unheard;
     }
-    if (replica == NULL) {
+    if (replica == nullptr) {
         errmsg_set(msg, "out of memory");
         return -ENOMEM;
     }
@@ -312,8 +313,8 @@ static bool run_remove(struct raft_node *node, struct node_job *job)
 {
     struct node_replica *replica = node_find(node, job->group);
 
-    if (replica == NULL || replica->state == REPLICA_STARTING ||
-        replica->leaving != NULL) {
+    if (replica == nullptr || replica->state == REPLICA_STARTING ||
+        replica->leaving != nullptr) {
         job->rc = -ENOENT;
         return true;
     }
@@ -345,7 +346,7 @@ static bool run_restarted(struct raft_node *node, struct node_job *job)
         CONTAINER_OF(job, struct node_replica, restarted);
     bool is_started = job->rc == 0;
 
-    if (replica->leaving != NULL) {
+    if (replica->leaving != nullptr) {
         struct node_job *leaving = replica->leaving;
 
         if (take_out(replica, leaving)) {
@@ -421,7 +422,7 @@ static int open_again(struct raft_node *node)
 
     (void)pthread_mutex_lock(&node->log_lock);
     raft_log_close(node->log);
-    node->log = NULL;
+    node->log = nullptr;
     rc = raft_log_open(node->path, node->config.cluster, &node->log, &msg);
     (void)pthread_mutex_unlock(&node->log_lock);
     if (rc != 0 && log_limit_allow(&node->reopen_log_limit, COMPLAINT_PERIOD_MS,
@@ -442,19 +443,19 @@ static int64_t restart_next(void *context)
     (void)pthread_mutex_lock(&restarter->lock);
     wants_log = restarter->wants_log;
     restarter->wants_log = false;
-    replica = wants_log ? NULL : STAILQ_FIRST(&restarter->replicas);
-    if (replica != NULL) {
+    replica = wants_log ? nullptr : STAILQ_FIRST(&restarter->replicas);
+    if (replica != nullptr) {
         STAILQ_REMOVE_HEAD(&restarter->replicas, restart_link);
     }
     (void)pthread_mutex_unlock(&restarter->lock);
     if (wants_log) {
         node->reopened.rc = open_again(node);
         node_post_job(node, &node->reopened);
-    } else if (replica != NULL) {
-        replica->restarted.rc = prepare(replica, NULL, &replica->why);
+    } else if (replica != nullptr) {
+        replica->restarted.rc = prepare(replica, nullptr, &replica->why);
         node_post_job(node, &replica->restarted);
     }
-    return wants_log || replica != NULL ? 0 : WORKER_NO_TIMER;
+    return wants_log || replica != nullptr ? 0 : WORKER_NO_TIMER;
 }
 
 int restarter_start(struct raft_node *node)

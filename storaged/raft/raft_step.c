@@ -122,7 +122,7 @@ static int send_whole(struct raft_group *group,
     }
     rc = hold(group, node, out);
     if (rc != 0) {
-        gabion__raft_message__free_unpacked(out, NULL);
+        gabion__raft_message__free_unpacked(out, nullptr);
         return group_fail(group, rc, "cannot queue a message");
     }
     return 0;
@@ -137,7 +137,7 @@ static unsigned that_fit(const struct raft_group *group,
     uint64_t bytes = 0;
     unsigned fit = 0;
 
-    while (fit < n && entry_list_get(&group->log, index + fit) != NULL) {
+    while (fit < n && entry_list_get(&group->log, index + fit) != nullptr) {
         bytes += entry[fit].size;
         if (fit > 0 && bytes > group->config.message_bytes) {
             break;
@@ -155,14 +155,14 @@ static bool load_entry(struct raft_group *group,
     const struct log_entry *known = entry_list_get(&group->log, index);
     struct log_entry entry;
 
-    if (known == NULL) {
+    if (known == nullptr) {
         return false;
     }
     entry = *known;
-    entry.data = known->data != NULL
+    entry.data = known->data != nullptr
                      ? buf_ref(known->data)
                      : group->config.ops->load(group->config.context, known);
-    if (entry.data == NULL || entry_list_append(list, &entry) != 0) {
+    if (entry.data == nullptr || entry_list_append(list, &entry) != 0) {
         buf_unref(entry.data);
         return false;
     }
@@ -258,15 +258,16 @@ static int take_entries(struct raft_group *group,
                                    .kind = (enum entry_kind)in->type,
                                    .serial = group->serial + 1 };
 
-        if (group->submitting != NULL) {
+        if (group->submitting != nullptr) {
             entry.data = buf_ref(group->submitting);
         } else {
             entry.data = buf_new(in->buf.len);
-            if (entry.data != NULL && in->buf.len > 0) {
+            if (entry.data != nullptr && in->buf.len > 0) {
                 memcpy(entry.data->data, in->buf.base, in->buf.len);
             }
         }
-        if (entry.data == NULL || entry_list_append(&group->log, &entry) != 0) {
+        if (entry.data == nullptr ||
+            entry_list_append(&group->log, &entry) != 0) {
             buf_unref(entry.data);
             return group_fail(group, -ENOMEM, "out of memory for entries");
         }
@@ -314,11 +315,11 @@ static int write_update(struct raft_group *group,
 static int start_install(struct raft_group *group, struct raft_update *update)
 {
     struct raft_snapshot_metadata *metadata = &update->snapshot.metadata;
-    struct raft_buffer encoded = { NULL, 0 };
+    struct raft_buffer encoded = { nullptr, 0 };
     struct raft_snapshot_ref *install = &group->install;
     int code = raft_configuration_encode(&metadata->configuration, &encoded);
     raft_id leader = 0;
-    const char *address = NULL;
+    const char *address = nullptr;
     int rc;
 
     raft_configuration_close(&metadata->configuration);
@@ -341,7 +342,7 @@ static int start_install(struct raft_group *group, struct raft_update *update)
     raft_leader(&group->raft, &leader, &address);
     group->config.ops->install(
         group->config.context, install, leader,
-        address != NULL ? (uint32_t)strtoul(address, NULL, 10) : 0);
+        address != nullptr ? (uint32_t)strtoul(address, nullptr, 10) : 0);
     return 0;
 }
 
@@ -395,7 +396,7 @@ static int deliver(struct raft_group *group)
         return 0;
     }
     entries = entry_list_get(&group->log, group->delivered + 1);
-    if (entries == NULL || end <= group->delivered) {
+    if (entries == nullptr || end <= group->delivered) {
         return group_fail(group, -EBADMSG, "a committed entry is missing");
     }
     group->config.ops->apply(group->config.context, entries,
@@ -485,7 +486,7 @@ int group_commit_change(struct raft_group *group, uint64_t index)
     struct raft_members members;
     int rc;
 
-    assert(entry != NULL && entry->kind == ENTRY_CHANGE);
+    assert(entry != nullptr && entry->kind == ENTRY_CHANGE);
     rc = raft_members_decode(entry->data->data, entry->data->size, &members);
     if (rc == 0) {
         rc = raft_message_members(&members, &event.configuration.conf);
@@ -508,7 +509,7 @@ static int settle_all(struct raft_group *group)
             entry_list_get(&group->log, group->committed_change + 1);
 
         group->committed_change++;
-        if (entry != NULL && entry->kind == ENTRY_CHANGE) {
+        if (entry != nullptr && entry->kind == ENTRY_CHANGE) {
             rc = group_commit_change(group, group->committed_change);
             end = committed_here(group);
         }
@@ -528,14 +529,14 @@ int group_append(struct raft_group *group,
 
     /* A dummy, freed by libraft or here. The payload is in `data`. */
     entry.batch = raft_malloc(8);
-    if (entry.batch == NULL) {
+    if (entry.batch == nullptr) {
         return -ENOMEM;
     }
     event.submit.entries = &entry;
     event.submit.n = 1;
     group->submitting = data;
     rc = step_once(group, &event, true);
-    group->submitting = NULL;
+    group->submitting = nullptr;
     if (rc != 0 && group->failed == 0) {
         raft_free(entry.batch);
     }
@@ -548,7 +549,7 @@ static int append_noop(struct raft_group *group)
     int rc;
 
     group->wants_noop = false;
-    if (data == NULL) {
+    if (data == nullptr) {
         return group_fail(group, -ENOMEM, "out of memory for a no-op");
     }
     memset(data->data, 0, data->size);

@@ -27,7 +27,7 @@ static struct node_peer *find_peer(struct raft_node *node, uint32_t number)
         }
     }
     if (ARRAY_GROW(&node->peers, node->n_peers) != 0) {
-        return NULL;
+        return nullptr;
     }
     node->peers[node->n_peers] = (struct node_peer){ .node = number };
     return &node->peers[node->n_peers++];
@@ -39,11 +39,11 @@ void node_queue_message(struct raft_node *node,
 {
     /* A message to this node is for a former local replica: drop it. */
     struct node_peer *to =
-        peer != node->config.node ? find_peer(node, peer) : NULL;
+        peer != node->config.node ? find_peer(node, peer) : nullptr;
 
-    if (to == NULL ||
+    if (to == nullptr ||
         ARRAY_RESERVE(&to->messages, &to->capacity, to->n_messages + 1) != 0) {
-        gabion__raft_message__free_unpacked(message, NULL); /* dropped */
+        gabion__raft_message__free_unpacked(message, nullptr); /* dropped */
         return;
     }
     to->messages[to->n_messages++] = message;
@@ -91,7 +91,7 @@ static void send_all(struct raft_node *node)
             sent += n;
         }
         for (size_t k = 0; k < peer->n_messages; k++) {
-            gabion__raft_message__free_unpacked(peer->messages[k], NULL);
+            gabion__raft_message__free_unpacked(peer->messages[k], nullptr);
         }
         peer->n_messages = 0;
     }
@@ -120,7 +120,7 @@ static void note_leader(struct raft_node *node,
 
 static void do_messages(struct raft_node *node, struct node_frame *frames)
 {
-    while (frames != NULL) {
+    while (frames != nullptr) {
         struct node_frame *item = frames;
 
         frames = item->next;
@@ -128,7 +128,7 @@ static void do_messages(struct raft_node *node, struct node_frame *frames)
             const Gabion__RaftMessage *message = item->frame->message[i];
             struct node_replica *replica = node_find(node, message->group);
             bool is_running =
-                replica != NULL && replica->state == REPLICA_RUNNING;
+                replica != nullptr && replica->state == REPLICA_RUNNING;
 
             if (!is_running || replica->view.leader_node == 0) {
                 note_leader(node, message);
@@ -141,7 +141,7 @@ static void do_messages(struct raft_node *node, struct node_frame *frames)
                                            replica_now_ms(replica), message));
             }
         }
-        gabion__raft_frame__free_unpacked(item->frame, NULL);
+        gabion__raft_frame__free_unpacked(item->frame, nullptr);
         free(item);
     }
 }
@@ -150,7 +150,7 @@ static void submit(struct raft_node *node, struct raft_submission *submission)
 {
     struct node_replica *replica = node_find(node, submission->group);
 
-    if (replica == NULL || replica->state != REPLICA_RUNNING) {
+    if (replica == nullptr || replica->state != REPLICA_RUNNING) {
         submission->rc = -ENOENT;
         submission->done(submission);
         return;
@@ -170,7 +170,7 @@ static void submit(struct raft_node *node, struct raft_submission *submission)
 static void do_submissions(struct raft_node *node,
                            struct raft_submission *submissions)
 {
-    while (submissions != NULL) {
+    while (submissions != nullptr) {
         struct raft_submission *next = submissions->next;
 
         submit(node, submissions);
@@ -180,7 +180,7 @@ static void do_submissions(struct raft_node *node,
 
 static void do_jobs(struct raft_node *node, struct node_job *jobs)
 {
-    while (jobs != NULL) {
+    while (jobs != nullptr) {
         struct node_job *next = jobs->next;
 
         if (jobs->run(node, jobs)) {
@@ -217,13 +217,13 @@ static void finish_items(struct raft_node *node, const struct log_batch *batch)
     for (size_t i = 0; i < batch->n_items; i++) {
         const struct log_item *item = &batch->items[i];
 
-        if (item->job != NULL) {
+        if (item->job != nullptr) {
             node_job_done(node, item->job,
                           item->kind == LOG_ITEM_FORGET ? batch->rc : 0);
         } else if (batch->rc == 0) {
             struct node_replica *replica = node_find(node, item->group);
 
-            if (replica != NULL && replica->state == REPLICA_RUNNING &&
+            if (replica != nullptr && replica->state == REPLICA_RUNNING &&
                 replica->start_id == item->start_id) {
                 replica->stored = item->write.serial;
             }
@@ -381,11 +381,11 @@ static void do_timers(struct raft_node *node)
 
 void node_notify_finished(struct raft_node *node)
 {
-    if (node->finished == NULL) {
+    if (node->finished == nullptr) {
         return;
     }
     LOCK_GUARD(&node->inbox.lock);
-    while (node->finished != NULL) {
+    while (node->finished != nullptr) {
         struct node_job *job = node->finished;
 
         node->finished = job->next;
@@ -399,21 +399,21 @@ void node_cancel_input(struct raft_node *node)
     struct node_input input = node->inbox.input;
 
     node_input_init(&node->inbox.input);
-    while (input.frames != NULL) {
+    while (input.frames != nullptr) {
         struct node_frame *frame = input.frames;
 
         input.frames = frame->next;
-        gabion__raft_frame__free_unpacked(frame->frame, NULL);
+        gabion__raft_frame__free_unpacked(frame->frame, nullptr);
         free(frame);
     }
-    while (input.submissions != NULL) {
+    while (input.submissions != nullptr) {
         struct raft_submission *submission = input.submissions;
 
         input.submissions = submission->next;
         submission->rc = -ECANCELED;
         submission->done(submission);
     }
-    while (input.jobs != NULL) {
+    while (input.jobs != nullptr) {
         struct node_job *job = input.jobs;
 
         input.jobs = job->next;
@@ -461,9 +461,9 @@ static void do_turn(struct raft_node *node, const struct node_input *input)
 
 static bool is_empty(const struct node_input *input)
 {
-    return input->frames == NULL && input->submissions == NULL &&
-           input->jobs == NULL && !input->has_failures && !input->has_batch &&
-           !input->log_failed;
+    return input->frames == nullptr && input->submissions == nullptr &&
+           input->jobs == nullptr && !input->has_failures &&
+           !input->has_batch && !input->log_failed;
 }
 
 /* When the next timer is due. No turn may be running on another thread. */
@@ -550,5 +550,5 @@ void *node_raft_thread(void *arg)
     while (wait_for_turn(node)) {
         raft_node_run_turn(node);
     }
-    return NULL;
+    return nullptr;
 }

@@ -49,7 +49,7 @@ static struct log_item *add_item(struct raft_node *node,
 
     if (ARRAY_RESERVE(&batch->items, &batch->capacity, batch->n_items + 1) !=
         0) {
-        return NULL;
+        return nullptr;
     }
     item = &batch->items[batch->n_items++];
     *item = (struct log_item){ .kind = kind, .group = group };
@@ -79,8 +79,8 @@ static bool continues(const struct log_item *item,
                       const struct raft_write *write)
 {
     return item->kind == LOG_ITEM_WRITE &&
-           item->start_id == replica->start_id && item->pointer == NULL &&
-           !write->has_vote && write->from == 0 && write->snapshot == NULL;
+           item->start_id == replica->start_id && item->pointer == nullptr &&
+           !write->has_vote && write->from == 0 && write->snapshot == nullptr;
 }
 
 int writer_add(struct node_replica *replica, const struct raft_write *write)
@@ -94,20 +94,20 @@ int writer_add(struct node_replica *replica, const struct raft_write *write)
         item = &batch->items[batch->n_items - 1];
     } else {
         item = add_item(replica->node, LOG_ITEM_WRITE, replica->group);
-        if (item == NULL) {
+        if (item == nullptr) {
             return -ENOMEM;
         }
         item->start_id = replica->start_id;
         item->write = *write;
         item->write.n_entries = 0;
-        item->write.entries = NULL;
-        item->write.snapshot = NULL;
+        item->write.entries = nullptr;
+        item->write.snapshot = nullptr;
     }
     item->write.serial = write->serial;
     rc = copy_entries(item, write);
-    if (rc == 0 && write->snapshot != NULL) {
+    if (rc == 0 && write->snapshot != nullptr) {
         item->pointer = malloc(sizeof *item->pointer);
-        if (item->pointer == NULL) {
+        if (item->pointer == nullptr) {
             return -ENOMEM;
         }
         *item->pointer = *write->snapshot;
@@ -121,7 +121,7 @@ int writer_add_job(struct raft_node *node,
 {
     struct log_item *item = add_item(node, kind, job->group);
 
-    if (item == NULL) {
+    if (item == nullptr) {
         return -ENOMEM;
     }
     item->job = job;
@@ -177,7 +177,7 @@ static int write_turn(struct raft_log *log, const struct log_batch *batch)
     if (!has_writes(batch)) {
         return 0;
     }
-    if (log == NULL) {
+    if (log == nullptr) {
         return -EIO;
     }
     rc = raft_log_begin(log);
@@ -214,7 +214,7 @@ static void do_turn(struct raft_node *node)
     int64_t begin_ns = clock_mono_ns();
 
     (void)pthread_mutex_lock(&node->log_lock);
-    if (node->log != NULL) {
+    if (node->log != nullptr) {
         raft_log_allow_redo(node->log);
     }
     writer->batch.rc = write_turn(node->log, &writer->batch);
@@ -232,10 +232,10 @@ static void do_turn(struct raft_node *node)
     report_batch(node);
 
     (void)pthread_mutex_lock(&node->log_lock);
-    if (node->log != NULL) {
+    if (node->log != nullptr) {
         raft_log_limit_wal(node->log, node->config.wal_limit);
     }
-    if (node->log != NULL && raft_log_checkpoint(node->log) != 0) {
+    if (node->log != nullptr && raft_log_checkpoint(node->log) != 0) {
         node_notify_log_failed(node);
     }
     (void)pthread_mutex_unlock(&node->log_lock);
@@ -248,7 +248,7 @@ static int64_t shrink_log(struct raft_node *node)
     bool can_shrink;
 
     (void)pthread_mutex_lock(&node->log_lock);
-    can_shrink = node->log != NULL && raft_log_can_shrink(node->log);
+    can_shrink = node->log != nullptr && raft_log_can_shrink(node->log);
     if (can_shrink && clock_mono_ms() >= writer->shrink_ms) {
         if (raft_log_shrink(node->log) != 0) {
             node_notify_log_failed(node);
@@ -264,7 +264,7 @@ int raft_node_purge(struct raft_node *node, const struct raft_purge *purge)
     int rc = -EIO;
 
     (void)pthread_mutex_lock(&node->log_lock);
-    if (node->log != NULL && !raft_log_has_failed(node->log)) {
+    if (node->log != nullptr && !raft_log_has_failed(node->log)) {
         rc = raft_log_purge(node->log, purge);
         if (raft_log_has_failed(node->log)) {
             node_notify_log_failed(node);
@@ -281,7 +281,7 @@ static int64_t flush_log(struct raft_node *node)
     int64_t now_ms = clock_mono_ms();
 
     (void)pthread_mutex_lock(&node->log_lock);
-    if (node->log == NULL || !raft_log_can_flush(node->log)) {
+    if (node->log == nullptr || !raft_log_can_flush(node->log)) {
         writer->flush_ms = 0;
     } else if (writer->flush_ms == 0) {
         writer->flush_ms = now_ms + FLUSH_DELAY_MS;

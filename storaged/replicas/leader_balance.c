@@ -197,7 +197,7 @@ static void query_rooms(struct leader_balance *balance,
 
             if (find_room(rooms, node) == rooms->n &&
                 config->is_up(config->context, node)) {
-                rooms->replies[rooms->n] = NULL;
+                rooms->replies[rooms->n] = nullptr;
                 rooms->nodes[rooms->n++] = node;
             }
         }
@@ -213,7 +213,7 @@ static const Gabion__RoomReply *room_of(const struct rooms *rooms,
 {
     size_t i = find_room(rooms, node);
 
-    return i < rooms->n ? rooms->replies[i] : NULL;
+    return i < rooms->n ? rooms->replies[i] : nullptr;
 }
 
 struct hand_over {
@@ -254,7 +254,7 @@ static bool has_room(const struct rooms *rooms,
 {
     const Gabion__RoomReply *room = room_of(rooms, node);
 
-    return room != NULL && room->available >= move->room;
+    return room != nullptr && room->available >= move->room;
 }
 
 /* Whether a node has space, and links that justify the move. A slow leader is
@@ -267,7 +267,7 @@ static bool is_fit(const struct rooms *rooms,
     struct bad_links links;
     unsigned handicap;
 
-    if (room == NULL || room->available < move->room) {
+    if (room == nullptr || room->available < move->room) {
         return false;
     }
     if (!move->is_resignation &&
@@ -290,7 +290,7 @@ static size_t count_rooms(const struct rooms *rooms,
     *ret_n_unknown = 0;
     for (size_t i = 0; i < move->n_nodes; i++) {
         n += has_room(rooms, move, move->nodes[i]);
-        *ret_n_unknown += room_of(rooms, move->nodes[i]) == NULL;
+        *ret_n_unknown += room_of(rooms, move->nodes[i]) == nullptr;
     }
     return n;
 }
@@ -361,7 +361,7 @@ static int64_t balance_step(void *context)
         is_resignation |= moves[i].is_resignation;
     }
     for (size_t i = 0; i < rooms.n; i++) {
-        gabion__room_reply__free_unpacked(rooms.replies[i], NULL);
+        gabion__room_reply__free_unpacked(rooms.replies[i], nullptr);
     }
     cluster_map_unref(map);
     return is_resignation ? RETRY_MS : LEADER_BALANCE_PERIOD_MS;
@@ -374,11 +374,11 @@ int leader_balance_new(const struct leader_balance_config *config,
 {
     struct leader_balance *balance = calloc(1, sizeof *balance);
 
-    if (balance == NULL) {
+    if (balance == nullptr) {
         return -ENOMEM;
     }
     balance->config = *config;
-    (void)pthread_mutex_init(&balance->lock, NULL);
+    (void)pthread_mutex_init(&balance->lock, nullptr);
     *ret_balance = balance;
     return 0;
 }
@@ -396,7 +396,7 @@ void leader_balance_stop(struct leader_balance *balance)
 
 void leader_balance_free(struct leader_balance *balance)
 {
-    if (balance != NULL) {
+    if (balance != nullptr) {
         (void)pthread_mutex_destroy(&balance->lock);
         free(balance);
     }

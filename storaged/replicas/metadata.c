@@ -39,8 +39,8 @@ static void receive(void *context, Gabion__RaftFrame *frame)
     struct raft_node *raft = raft_get(context);
     bool has_turn;
 
-    if (raft == NULL) {
-        gabion__raft_frame__free_unpacked(frame, NULL);
+    if (raft == nullptr) {
+        gabion__raft_frame__free_unpacked(frame, nullptr);
         return;
     }
     has_turn = raft_node_claim_turn(raft);
@@ -66,7 +66,7 @@ static int view(void *context, uint32_t group, struct raft_view *ret_view)
 {
     struct raft_node *raft = raft_get(context);
 
-    return raft == NULL ? -ENOENT : raft_node_view(raft, group, ret_view);
+    return raft == nullptr ? -ENOENT : raft_node_view(raft, group, ret_view);
 }
 
 struct cluster_map *metadata_get_map(struct metadata *metadata)
@@ -101,11 +101,11 @@ struct rpc_peer *metadata_find_peer(void *context, uint32_t node)
     struct metadata *metadata = context;
     struct cluster_map *map = metadata_get_map(metadata);
     const struct cluster_node *found = cluster_map_node(map, node);
-    struct rpc_peer *peer = NULL;
+    struct rpc_peer *peer = nullptr;
 
-    if (found == NULL || rpc_client_node(metadata->config.rpc, found->id,
-                                         found->address, &peer) != 0) {
-        peer = NULL;
+    if (found == nullptr || rpc_client_node(metadata->config.rpc, found->id,
+                                            found->address, &peer) != 0) {
+        peer = nullptr;
     }
     cluster_map_unref(map);
     return peer;
@@ -213,7 +213,7 @@ static uint32_t hint_leader(void *context, uint32_t shard)
 {
     struct raft_node *raft = raft_get(context);
 
-    return raft != NULL ? raft_node_heard_leader(raft, shard) : 0;
+    return raft != nullptr ? raft_node_heard_leader(raft, shard) : 0;
 }
 
 static int parts_new(struct metadata *metadata, struct errmsg *msg)
@@ -262,11 +262,11 @@ static int copy_strings(struct metadata *metadata,
 {
     metadata->dir = strdup(config->dir);
     metadata->address =
-        config->address != NULL ? strdup(config->address) : NULL;
+        config->address != nullptr ? strdup(config->address) : nullptr;
     metadata->config.dir = metadata->dir;
     metadata->config.address = metadata->address;
-    return metadata->dir == NULL ||
-                   (config->address != NULL && metadata->address == NULL)
+    return metadata->dir == nullptr ||
+                   (config->address != nullptr && metadata->address == nullptr)
                ? -ENOMEM
                : 0;
 }
@@ -278,14 +278,14 @@ int metadata_new(const struct metadata_config *config,
     struct metadata *metadata = calloc(1, sizeof *metadata);
     int rc;
 
-    if (metadata == NULL) {
+    if (metadata == nullptr) {
         return -ENOMEM;
     }
     metadata->config = *config;
     metadata->config.map = cluster_map_ref(config->map);
     metadata->map = cluster_map_ref(config->map);
     metadata->view = (struct cluster_view){ current_map, is_alive, metadata };
-    (void)pthread_mutex_init(&metadata->lock, NULL);
+    (void)pthread_mutex_init(&metadata->lock, nullptr);
     rc = copy_strings(metadata, config);
     if (rc == 0) {
         rc = parts_new(metadata, msg);
@@ -300,10 +300,10 @@ int metadata_new(const struct metadata_config *config,
 
 void metadata_free(struct metadata *metadata)
 {
-    if (metadata == NULL) {
+    if (metadata == nullptr) {
         return;
     }
-    assert(metadata->raft == NULL);
+    assert(metadata->raft == nullptr);
     thread_pool_free(metadata->installers);
     thread_pool_free(metadata->checkpointers);
     thread_pool_free(metadata->appliers);
@@ -371,7 +371,7 @@ static void purge_former_entries(const struct metadata *metadata,
 {
     const struct data_keys *keys = metadata->config.keys;
     const struct raft_purge purge = { .number = RAFT_PURGE_FIRST };
-    int rc = keys != NULL && data_keys_are_sealing(keys)
+    int rc = keys != nullptr && data_keys_are_sealing(keys)
                  ? raft_node_purge(raft, &purge)
                  : 0;
 
@@ -394,11 +394,11 @@ static int raft_open(struct metadata *metadata, struct errmsg *msg)
         .send = send_messages,
         .context = metadata
     };
-    struct raft_node *raft = NULL;
+    struct raft_node *raft = nullptr;
     char *path = metadata_log_path(metadata->config.dir);
     int rc = -ENOMEM;
 
-    if (path != NULL) {
+    if (path != nullptr) {
         config.path = path;
         rc = raft_node_new(&config, &raft, msg);
         free(path);
@@ -471,9 +471,9 @@ static bool is_catching_up(void *context, uint32_t node, uint32_t shard)
     bool is;
 
     meta_space_query(metadata->room, &node, 1, &reply);
-    is = reply != NULL &&
+    is = reply != nullptr &&
          id_list_has32(reply->catching_up, reply->n_catching_up, shard);
-    gabion__room_reply__free_unpacked(reply, NULL);
+    gabion__room_reply__free_unpacked(reply, nullptr);
     return is;
 }
 
@@ -522,8 +522,8 @@ static int replicas_new(struct metadata *metadata,
 /* The threads that act on the map. */
 static int followers_new(struct metadata *metadata)
 {
-    struct reconciler *reconciler = NULL;
-    struct replica_manager *manager = NULL;
+    struct reconciler *reconciler = nullptr;
+    struct replica_manager *manager = nullptr;
     int rc = members_new(metadata, &reconciler);
 
     if (rc == 0 && metadata->config.incarnation != 0) {
@@ -541,8 +541,8 @@ static void followers_free(struct metadata *metadata)
     struct replica_manager *manager = metadata->replica_manager;
 
     (void)pthread_mutex_lock(&metadata->lock);
-    metadata->reconciler = NULL;
-    metadata->replica_manager = NULL;
+    metadata->reconciler = nullptr;
+    metadata->replica_manager = nullptr;
     (void)pthread_mutex_unlock(&metadata->lock);
     replica_manager_free(manager);
     reconciler_free(reconciler);
@@ -555,7 +555,7 @@ static bool lacks_running_shard(struct metadata *metadata,
 {
     for (size_t i = map->n_shards; i < SHARDS_MAX; i++) {
         if (__atomic_load_n(&metadata->replicas[i].service, __ATOMIC_RELAXED) !=
-            NULL) {
+            nullptr) {
             return true;
         }
     }
@@ -586,10 +586,10 @@ void metadata_set_map(struct metadata *metadata, struct cluster_map *map)
         log_error("cannot connect to some nodes error=\"%s\"", err_text(rc));
     }
     (void)pthread_mutex_lock(&metadata->lock);
-    if (metadata->reconciler != NULL) {
+    if (metadata->reconciler != nullptr) {
         reconciler_wake(metadata->reconciler);
     }
-    if (metadata->replica_manager != NULL) {
+    if (metadata->replica_manager != nullptr) {
         replica_manager_wake(metadata->replica_manager);
     }
     (void)pthread_mutex_unlock(&metadata->lock);
@@ -643,11 +643,11 @@ void metadata_close(struct metadata *metadata)
 
     node_watch_stop(metadata->watch);
     followers_free(metadata);
-    if (metadata->balance != NULL) {
+    if (metadata->balance != nullptr) {
         leader_balance_stop(metadata->balance);
     }
     follower_room_stop(metadata->follower_room);
-    if (raft != NULL) {
+    if (raft != nullptr) {
         raft_node_resign(raft, clock_mono_ms() + RESIGN_MS);
     }
     if (metadata->is_started) {
@@ -659,16 +659,16 @@ void metadata_close(struct metadata *metadata)
     }
     metadata_replicas_close(metadata);
     leader_balance_free(metadata->balance);
-    metadata->balance = NULL;
+    metadata->balance = nullptr;
     follower_room_free(metadata->follower_room);
-    metadata->follower_room = NULL;
+    metadata->follower_room = nullptr;
     txn_runner_stop(metadata->txns);
     copy_source_stop(metadata->copies);
-    if (raft != NULL) {
+    if (raft != nullptr) {
         raft_node_stop(raft);
-        __atomic_store_n(&metadata->raft, NULL, __ATOMIC_RELEASE);
+        __atomic_store_n(&metadata->raft, nullptr, __ATOMIC_RELEASE);
         raft_node_free(raft);
     }
     cluster_map_unref(metadata->bootstrap.map);
-    metadata->bootstrap.map = NULL;
+    metadata->bootstrap.map = nullptr;
 }

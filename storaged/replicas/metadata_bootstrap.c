@@ -15,14 +15,14 @@ char *metadata_log_path(const char *dir)
 {
     char *path;
 
-    return asprintf(&path, "%s/raft.db", dir) < 0 ? NULL : path;
+    return asprintf(&path, "%s/raft.db", dir) < 0 ? nullptr : path;
 }
 
 char *metadata_database_path(const char *dir, uint32_t shard)
 {
     char *path;
 
-    return asprintf(&path, "%s/shard-%" PRIu32 ".db", dir, shard) < 0 ? NULL
+    return asprintf(&path, "%s/shard-%" PRIu32 ".db", dir, shard) < 0 ? nullptr
                                                                       : path;
 }
 
@@ -74,7 +74,7 @@ static int fill(const char *path,
 {
     const struct cluster_map *map = bootstrap->map;
     size_t n_shards = bootstrap->joins ? 0 : map->n_shards;
-    struct raft_log *log = NULL;
+    struct raft_log *log = nullptr;
     int rc = raft_log_create(path, map->id, msg);
 
     if (rc == 0) {
@@ -99,10 +99,10 @@ int metadata_bootstrap(const char *dir,
                        struct errmsg *msg)
 {
     char *path = metadata_log_path(dir);
-    char *temporary = NULL;
+    char *temporary = nullptr;
     int rc;
 
-    if (path == NULL || asprintf(&temporary, "%s.founding", path) < 0) {
+    if (path == nullptr || asprintf(&temporary, "%s.founding", path) < 0) {
         free(path);
         return -ENOMEM;
     }

@@ -107,14 +107,14 @@ static void collect(void *context, struct meta_service *service)
                    shard_number(shard));
     if (view.is_leader &&
         meta_service_get_stats(service, &figures->stats) != 0) {
-        figures->stats = NULL;
+        figures->stats = nullptr;
     }
-    if (all->quotas == NULL) {
+    if (all->quotas == nullptr) {
         all->quotas = usage_service_figures(meta_service_usage(service));
     }
-    if (figures->stats != NULL && figures->stats->n_backups > 0 &&
+    if (figures->stats != nullptr && figures->stats->n_backups > 0 &&
         catalog_list_backups(shard, &all->backups) != 0) {
-        all->backups = NULL;
+        all->backups = nullptr;
     }
     all->n++;
 }
@@ -131,7 +131,7 @@ static void write_column(FILE *page,
         const void *row =
             of_shard ? (const void *)figures->stats : (const void *)figures;
 
-        if (row != NULL) {
+        if (row != nullptr) {
             uint64_t value;
 
             memcpy(&value, (const char *)row + column->offset, sizeof value);
@@ -178,12 +178,12 @@ static void write_catalog(FILE *page, const struct page_figures *all)
         const struct column *column = &gauges[i].column;
 
         metric_begin(page, column->name, METRIC_GAUGE, column->help);
-        if (first->stats != NULL && strcmp(first->shard, "0") == 0) {
+        if (first->stats != nullptr && strcmp(first->shard, "0") == 0) {
             uint64_t value;
 
             memcpy(&value, (const char *)first->stats + column->offset,
                    sizeof value);
-            metric_sample(page, column->name, NULL, 0,
+            metric_sample(page, column->name, nullptr, 0,
                           (double)value / gauges[i].unit);
         }
     }
@@ -201,7 +201,7 @@ static void write_backups(FILE *page, const Gabion__ListSnapshotsReply *list)
 
     for (size_t i = 0; i < sizeof gauges / sizeof *gauges; i++) {
         metric_begin(page, gauges[i][0], METRIC_GAUGE, gauges[i][1]);
-        for (size_t j = 0; list != NULL && j < 2 * list->n_backup; j++) {
+        for (size_t j = 0; list != nullptr && j < 2 * list->n_backup; j++) {
             const Gabion__BackupJob *job = list->backup[j / 2];
             const Gabion__BackupReport *report =
                 j % 2 == 0 ? job->stored : job->verified;
@@ -237,13 +237,14 @@ void metadata_write_metrics(struct metadata *metadata, FILE *page)
     }
     write_catalog(page, &all);
     write_backups(page, all.backups);
-    gabion__list_snapshots_reply__free_unpacked(all.backups, NULL);
+    gabion__list_snapshots_reply__free_unpacked(all.backups, nullptr);
     for (size_t i = 0; i < all.n; i++) {
-        gabion__shard_stats_reply__free_unpacked(all.replicas[i].stats, NULL);
+        gabion__shard_stats_reply__free_unpacked(all.replicas[i].stats,
+                                                 nullptr);
     }
     quota_metrics_write(all.quotas, page);
-    gabion__list_quotas_reply__free_unpacked(all.quotas, NULL);
-    if (raft != NULL) {
+    gabion__list_quotas_reply__free_unpacked(all.quotas, nullptr);
+    if (raft != nullptr) {
         metric_write_calls(
             page, "gabion_raft_log_sync_seconds",
             "Duration of writes to the Raft log, including the sync",

@@ -30,13 +30,13 @@ static size_t list_sources(struct metadata *metadata,
     size_t n = 0;
 
     ret_peers[n] = metadata_find_peer(metadata, leader);
-    n += ret_peers[n] != NULL;
+    n += ret_peers[n] != nullptr;
     for (size_t i = 0; i < place->n_replicas; i++) {
         uint32_t node = place->replicas[i];
 
         if (node != leader && node != metadata->config.node) {
             ret_peers[n] = metadata_find_peer(metadata, node);
-            n += ret_peers[n] != NULL;
+            n += ret_peers[n] != nullptr;
         }
     }
     cluster_map_unref(map);
@@ -80,7 +80,7 @@ static int fetch_copy(void *context,
         log_warn("cannot fetch a copy of the shard's database, retrying "
                  "shard=%" PRIu32 " error=\"%s\"",
                  fetch->id->shard, msg->text);
-        (void)nanosleep(&pause, NULL);
+        (void)nanosleep(&pause, nullptr);
     }
 }
 
@@ -142,15 +142,15 @@ static int replica_open(struct metadata *metadata,
                         struct errmsg *msg)
 {
     struct meta_service_config config;
-    struct meta_service *service = NULL;
+    struct meta_service *service = nullptr;
     char *path = metadata_database_path(metadata->config.dir, shard);
     struct cluster_map *map;
     int rc;
 
-    if (path == NULL) {
+    if (path == nullptr) {
         return -ENOMEM;
     }
-    if (first != NULL) {
+    if (first != nullptr) {
         meta_create_remove(path); /* left by a deleted replica */
     }
     map = metadata_get_map(metadata);
@@ -173,11 +173,11 @@ static void replica_close(struct metadata *metadata, uint32_t shard)
 {
     struct metadata_replica *replica = &metadata->replicas[shard];
 
-    if (replica->service != NULL) {
-        meta_router_set(metadata->router, shard, NULL);
+    if (replica->service != nullptr) {
+        meta_router_set(metadata->router, shard, nullptr);
         meta_service_stop(replica->service);
         meta_service_free(replica->service);
-        replica->service = NULL;
+        replica->service = nullptr;
     }
 }
 
@@ -185,7 +185,7 @@ static void remove_database(const struct metadata *metadata, uint32_t shard)
 {
     char *path = metadata_database_path(metadata->config.dir, shard);
 
-    if (path != NULL) {
+    if (path != nullptr) {
         meta_create_remove(path);
     }
     free(path);
@@ -199,11 +199,11 @@ static int wake(struct metadata *metadata, uint32_t shard, struct errmsg *msg)
     uint64_t n_dropped;
     int rc;
 
-    assert(replica->is_dormant && replica->service == NULL);
+    assert(replica->is_dormant && replica->service == nullptr);
     __atomic_store_n(&replica->recovered,
                      recover_get(metadata->config.dir, shard),
                      __ATOMIC_RELEASE);
-    rc = replica_open(metadata, shard, NULL, msg);
+    rc = replica_open(metadata, shard, nullptr, msg);
     if (rc != 0) {
         replica_close(metadata, shard);
     }
@@ -252,7 +252,7 @@ void metadata_replicas_open_dormant(void *context)
 
 int metadata_replicas_open(struct metadata *metadata, struct errmsg *msg)
 {
-    uint32_t *groups = NULL;
+    uint32_t *groups = nullptr;
     size_t n = 0;
     int rc = raft_node_groups(metadata->raft, &groups, &n);
 
@@ -287,7 +287,7 @@ bool metadata_replica_has(void *context, uint32_t shard)
 {
     const struct metadata *metadata = context;
 
-    return metadata->replicas[shard].service != NULL;
+    return metadata->replicas[shard].service != nullptr;
 }
 
 /* The state with which a new replica starts. An initial member of an added
@@ -338,7 +338,7 @@ void metadata_replica_create(void *context, uint32_t shard, uint64_t id)
         log_error("cannot create a replica, retrying shard=%" PRIu32
                   " error=\"%s\"",
                   shard, msg.text[0] != '\0' ? msg.text : err_text(rc));
-        if (replica->service != NULL) {
+        if (replica->service != nullptr) {
             metadata_replica_delete(metadata, shard);
         }
     }
@@ -350,10 +350,10 @@ void metadata_replica_delete(void *context, uint32_t shard)
     struct metadata_replica *replica = &metadata->replicas[shard];
     int rc;
 
-    meta_router_set(metadata->router, shard, NULL);
+    meta_router_set(metadata->router, shard, nullptr);
     rc = meta_service_leave(replica->service);
     meta_service_free(replica->service);
-    replica->service = NULL;
+    replica->service = nullptr;
     if (rc == 0) {
         remove_database(metadata, shard);
     } else if (rc != -ECANCELED) {

@@ -23,7 +23,7 @@ static bool has_old_replica(const struct metadata *metadata)
     for (size_t i = 0; i < META_SHARDS_MAX; i++) {
         struct meta_service *service = metadata->replicas[i].service;
 
-        if (service != NULL &&
+        if (service != nullptr &&
             shard_is_below(meta_service_shard(service), FEATURE_LEVEL_FLOOR)) {
             return true;
         }
@@ -37,7 +37,7 @@ static bool may_be_old(struct metadata *metadata,
                        const struct cluster_map *map,
                        const struct cluster_node *node)
 {
-    Gabion__FeatureLevelReply *reply = NULL;
+    Gabion__FeatureLevelReply *reply = nullptr;
     uint64_t n_more;
     int rc = raft_peers_is_up(metadata->peers, node->id)
                  ? call_feature_level(
@@ -47,7 +47,7 @@ static bool may_be_old(struct metadata *metadata,
     bool is_old =
         rc == 0 ? reply->supported < FEATURE_LEVEL_FLOOR : rc == -ENOSYS;
 
-    gabion__feature_level_reply__free_unpacked(reply, NULL);
+    gabion__feature_level_reply__free_unpacked(reply, nullptr);
     if (is_old &&
         log_limit_allow(&metadata->old_warnings, LOG_PERIOD_MS, &n_more)) {
         log_warn("refusing a node older than release " LEVEL_FLOOR_RELEASE

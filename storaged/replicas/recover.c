@@ -33,21 +33,21 @@ static char *marker_path(const char *dir, uint32_t shard)
 {
     char *path;
 
-    return asprintf(&path, "%s/recovered-%" PRIu32, dir, shard) < 0 ? NULL
+    return asprintf(&path, "%s/recovered-%" PRIu32, dir, shard) < 0 ? nullptr
                                                                     : path;
 }
 
 uint64_t recover_get(const char *dir, uint32_t shard)
 {
     char *path = marker_path(dir, shard);
-    FILE *file = path != NULL ? fopen(path, "re") : NULL;
+    FILE *file = path != nullptr ? fopen(path, "re") : nullptr;
     uint64_t id = 0;
 
-    if (file != NULL) {
+    if (file != nullptr) {
         char text[17] = "";
 
         if (fread(text, 1, 16, file) == 16) {
-            id = strtoull(text, NULL, 16);
+            id = strtoull(text, nullptr, 16);
         }
         (void)fclose(file);
     }
@@ -59,7 +59,7 @@ void recover_done(const char *dir, uint32_t shard)
 {
     char *path = marker_path(dir, shard);
 
-    if (path != NULL) {
+    if (path != nullptr) {
         (void)unlink(path);
     }
     free(path);
@@ -73,7 +73,7 @@ static int write_marker(const char *dir, uint32_t shard, uint64_t id)
     char text[18];
     int rc = -ENOMEM;
 
-    if (path != NULL) {
+    if (path != nullptr) {
         (void)snprintf(text, sizeof text, "%016" PRIx64 "\n", id);
         rc = fd_replace_file(AT_FDCWD, path, text, strlen(text));
     }
@@ -136,7 +136,7 @@ static int make_leap(const struct recover *recover,
         .kind = ENTRY_OPS,
         .data = buf_new(gabion__batch__get_packed_size(&batch)),
     };
-    if (ret_entry->data == NULL) {
+    if (ret_entry->data == nullptr) {
         return -ENOMEM;
     }
     (void)gabion__batch__pack(&batch, ret_entry->data->data);
@@ -167,7 +167,7 @@ static int force(const struct recover *recover,
                  uint32_t shard,
                  const struct raft_saved *saved)
 {
-    struct log_entry entries[2] = { { .data = NULL } };
+    struct log_entry entries[2] = { { .data = nullptr } };
     uint64_t id = random_id();
     int rc = make_change(recover, saved, id, &entries[0]);
 
@@ -195,7 +195,7 @@ static int parse_number(const char **list, uint32_t *ret_number)
         ((*list)[length] != ',' && (*list)[length] != '\0')) {
         return -EINVAL;
     }
-    *ret_number = (uint32_t)strtoul(*list, NULL, 10);
+    *ret_number = (uint32_t)strtoul(*list, nullptr, 10);
     *list += length + ((*list)[length] == ',');
     return 0;
 }
@@ -205,8 +205,8 @@ static bool is_named(const char *list, uint32_t shard)
 {
     uint32_t number;
 
-    if (list == NULL || strcmp(list, "all") == 0) {
-        return list != NULL;
+    if (list == nullptr || strcmp(list, "all") == 0) {
+        return list != nullptr;
     }
     while (parse_number(&list, &number) == 0) {
         if (number == shard) {
@@ -255,7 +255,7 @@ static int check_list(const char *list,
 {
     const char *rest = list;
 
-    if (list == NULL || strcmp(list, "all") == 0) {
+    if (list == nullptr || strcmp(list, "all") == 0) {
         return 0;
     }
     do {
@@ -279,12 +279,12 @@ static int check_list(const char *list,
 
 int recover_run(const struct recover *recover, struct errmsg *msg)
 {
-    struct raft_log *log = NULL;
-    uint32_t *groups = NULL;
+    struct raft_log *log = nullptr;
+    uint32_t *groups = nullptr;
     char *path = metadata_log_path(recover->dir);
     size_t n = 0;
-    int rc = path == NULL ? -ENOMEM
-                          : raft_log_open(path, recover->cluster, &log, msg);
+    int rc = path == nullptr ? -ENOMEM
+                             : raft_log_open(path, recover->cluster, &log, msg);
 
     if (rc == 0) {
         rc = raft_log_groups(log, &groups, &n);
@@ -332,7 +332,7 @@ static bool is_behind(struct raft_log *witness,
     struct raft_saved other = { 0 };
     int rc =
         raft_log_load_outline(witness, shard, &other, &(struct errmsg){ "" });
-    bool is = rc == 0 && raft_members_find(members, other.replica) != NULL &&
+    bool is = rc == 0 && raft_members_find(members, other.replica) != nullptr &&
               (last_term(&other) != last_term(saved)
                    ? last_term(&other) < last_term(saved)
                    : last_index(&other) <= last_index(saved));
@@ -350,7 +350,7 @@ static bool is_in_every_quorum(const struct raft_members *members,
 {
     const struct raft_member *self = raft_members_find(members, replica);
 
-    return self != NULL && self->role == MEMBER_VOTER &&
+    return self != nullptr && self->role == MEMBER_VOTER &&
            members->n <= 2u + has_witness &&
            (is_listed || raft_members_voters(members) == 1);
 }
@@ -365,10 +365,10 @@ static int check_database(const struct recover *recover,
     const struct meta_shard_id id = { shard->id, shard->first_slot,
                                       shard->last_slot };
     char *path = metadata_database_path(recover->dir, shard->id);
-    struct meta_db *db = NULL;
+    struct meta_db *db = nullptr;
     int rc;
 
-    if (path == NULL) {
+    if (path == nullptr) {
         return -ENOMEM;
     }
     rc = meta_db_open(path, recover->cluster, &id, &db, msg);
@@ -405,7 +405,7 @@ static int check_replica(const struct recover *recover,
             &members, saved.replica,
             cluster_shard_replica_on(shard, recover->node) == saved.replica,
             recover->was_witnessed ||
-                (witness != NULL &&
+                (witness != nullptr &&
                  is_behind(witness, shard->id, &saved, &members)))) {
         rc = -ENODATA;
     }
@@ -423,7 +423,7 @@ static int open_log(const char *dir,
                     struct errmsg *msg)
 {
     char *path = metadata_log_path(dir);
-    int rc = path == NULL ? -ENOMEM
+    int rc = path == nullptr ? -ENOMEM
              : access(path, F_OK) == 0
                  ? raft_log_open(path, cluster, ret_log, msg)
                  : -errno;
@@ -436,14 +436,14 @@ int recover_check_lossless(const struct recover *recover,
                            const struct cluster_map *map,
                            struct errmsg *msg)
 {
-    struct raft_log *witness = NULL;
-    struct raft_log *log = NULL;
+    struct raft_log *witness = nullptr;
+    struct raft_log *log = nullptr;
     int rc = open_log(recover->dir, recover->cluster, &log, msg);
 
-    if (rc == 0 && recover->witness_dir != NULL &&
+    if (rc == 0 && recover->witness_dir != nullptr &&
         open_log(recover->witness_dir, recover->cluster, &witness,
                  &(struct errmsg){ "" }) != 0) {
-        witness = NULL;
+        witness = nullptr;
     }
     for (size_t i = 0; i < map->n_shards && rc == 0; i++) {
         rc = check_replica(recover, log, witness, &map->shards[i], msg);

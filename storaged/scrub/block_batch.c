@@ -39,7 +39,7 @@ const struct queried_object *block_batch_object(const struct block_batch *batch,
     const struct queried_object *found = SEARCH(
         batch->objects, batch->n_objects, by_id, .id = block->key.object);
 
-    assert(found != NULL);
+    assert(found != nullptr);
     return found;
 }
 

@@ -51,7 +51,7 @@ static bool is_new(const struct walk *walk, const struct block_info *block)
 {
     const struct places *known = &walk->notifier->known;
 
-    return SEARCH(known->items, known->n, by_u64, block->place) == NULL;
+    return SEARCH(known->items, known->n, by_u64, block->place) == nullptr;
 }
 
 static int add_known(struct walk *walk, const struct block_info *block)
@@ -177,7 +177,7 @@ static int notify(struct damage_notifier *notifier)
     struct walk *walk = calloc(1, sizeof *walk);
     int rc;
 
-    if (walk == NULL) {
+    if (walk == nullptr) {
         return -ENOMEM;
     }
     walk->notifier = notifier;
@@ -252,7 +252,7 @@ int damage_notifier_new(const struct inventory_config *config,
 {
     struct damage_notifier *notifier = calloc(1, sizeof *notifier);
 
-    if (notifier == NULL) {
+    if (notifier == nullptr) {
         return -ENOMEM;
     }
     notifier->config = *config;

@@ -39,11 +39,11 @@ static int find(const char *data, const char *pattern, int flags, glob_t *paths)
     char *end = text;
     int code;
 
-    if (text == NULL) {
+    if (text == nullptr) {
         return -ENOMEM;
     }
     for (const char *c = data; *c != '\0'; c++) {
-        if (strchr("*?[\\", *c) != NULL) {
+        if (strchr("*?[\\", *c) != nullptr) {
             *end++ = '\\';
         }
         *end++ = *c;
@@ -51,7 +51,8 @@ static int find(const char *data, const char *pattern, int flags, glob_t *paths)
     *end++ = '/';
     memcpy(end, pattern, strlen(pattern) + 1);
     /* Without GLOB_TILDE it is thread-safe. */
-    code = glob(text, flags, NULL, paths); /* NOLINT(concurrency-mt-unsafe) */
+    /* NOLINTNEXTLINE(concurrency-mt-unsafe) */
+    code = glob(text, flags, nullptr, paths);
     free(text);
     return code == GLOB_NOSPACE ? -ENOMEM : 0;
 }
@@ -145,8 +146,8 @@ static size_t fewest_replicas(struct superblock *superblock,
                               const struct cluster_map *map,
                               uint32_t node)
 {
-    struct cluster_map *saved = NULL;
-    ProtobufCMessage *message = NULL;
+    struct cluster_map *saved = nullptr;
+    ProtobufCMessage *message = nullptr;
     struct errmsg why = { "" };
     size_t fewest;
 
@@ -155,11 +156,11 @@ static size_t fewest_replicas(struct superblock *superblock,
                         &why) == 0) {
         if (cluster_map_decode((Gabion__ClusterMap *)message, &saved, &why) !=
             0) {
-            saved = NULL;
+            saved = nullptr;
         }
-        protobuf_c_message_free_unpacked(message, NULL);
+        protobuf_c_message_free_unpacked(message, nullptr);
     }
-    fewest = fewest_replicas_in(saved != NULL ? saved : map, node);
+    fewest = fewest_replicas_in(saved != nullptr ? saved : map, node);
     cluster_map_unref(saved);
     return fewest;
 }
@@ -239,10 +240,10 @@ static int set_aside(const char *data, const char *log, bool is_discarded)
  * Errors: those of page_scrub_closed() */
 static int verify_log(const char *path, uint64_t cluster)
 {
-    struct raft_log *log = NULL;
+    struct raft_log *log = nullptr;
     int rc = page_scrub_closed(path);
 
-    if (rc == 0 && raft_log_open(path, cluster, &log, NULL) == -EBADMSG) {
+    if (rc == 0 && raft_log_open(path, cluster, &log, nullptr) == -EBADMSG) {
         rc = -EBADMSG;
     }
     raft_log_close(log);

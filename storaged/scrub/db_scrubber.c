@@ -219,12 +219,13 @@ int db_scrubber_new(const char *data, struct db_scrubber **ret_scrubber)
     struct db_scrubber *scrubber = calloc(1, sizeof *scrubber);
     int rc;
 
-    if (scrubber == NULL) {
+    if (scrubber == nullptr) {
         return -ENOMEM;
     }
     scrubber->data = strdup(data);
-    rc = scrubber->data != NULL ? watch(scrubber, DB_FILES_LOG, &scrubber->log)
-                                : -ENOMEM;
+    rc = scrubber->data != nullptr
+             ? watch(scrubber, DB_FILES_LOG, &scrubber->log)
+             : -ENOMEM;
     if (rc == 0) {
         rc = watch(scrubber, index_place_find(data), &scrubber->index);
     }
@@ -238,7 +239,7 @@ int db_scrubber_new(const char *data, struct db_scrubber **ret_scrubber)
 
 void db_scrubber_free(struct db_scrubber *scrubber)
 {
-    if (scrubber == NULL) {
+    if (scrubber == nullptr) {
         return;
     }
     page_watch_free(scrubber->index);
@@ -268,11 +269,11 @@ int db_scrubber_start(struct db_scrubber *scrubber,
 void db_scrubber_stop(struct db_scrubber *scrubber)
 {
     worker_stop(&scrubber->worker);
-    if (scrubber->store != NULL && !scrubber->is_short &&
+    if (scrubber->store != nullptr && !scrubber->is_short &&
         is_passing(scrubber)) {
         save(scrubber);
     }
-    scrubber->store = NULL;
+    scrubber->store = nullptr;
 }
 
 void db_scrubber_request_pass(struct db_scrubber *scrubber)

@@ -48,7 +48,7 @@ static void count_deletable(struct batch *batch,
     const struct queried_object *object =
         SEARCH(batch->objects, batch->n, by_id, .id = key->object);
 
-    assert(object != NULL);
+    assert(object != nullptr);
     if (object->verdict == OBJECT_REFUSED ||
         (object->verdict == OBJECT_HEALTHY && object->layout == map->layout &&
          deletion_guard_is_misplaced(guard, map, key))) {
@@ -178,7 +178,7 @@ int deletion_guard_filter(struct deletion_guard *guard,
     int rc = 0;
 
     assert(n_objects <= CLASSIFY_OBJECTS_MAX);
-    if (batch == NULL) {
+    if (batch == nullptr) {
         return -ENOMEM;
     }
     batch->objects = objects;

@@ -196,7 +196,7 @@ static int delete_unneeded(struct inventory *inventory,
     struct block_info *surplus = calloc(BLOCK_BATCH_MAX, sizeof *surplus);
     size_t n_orphans = 0;
     size_t n_surplus = 0;
-    int rc = orphans != NULL && surplus != NULL ? 0 : -ENOMEM;
+    int rc = orphans != nullptr && surplus != nullptr ? 0 : -ENOMEM;
 
     *ret_final = batch->n_blocks;
     for (size_t i = 0; i < batch->n_blocks && rc == 0; i++) {
@@ -405,7 +405,7 @@ static int64_t inventory_step(void *context)
     int64_t wait_ms;
     int rc;
 
-    if (batch == NULL) {
+    if (batch == nullptr) {
         return PASS_PAUSE_MAX_MS;
     }
     batch->map = view->map(view->context);
@@ -437,8 +437,9 @@ int inventory_new(const struct inventory_config *config,
 {
     struct inventory *inventory = calloc(1, sizeof *inventory);
 
-    if (inventory == NULL || damage_notifier_new(config, &inventory->guard,
-                                                 &inventory->notifier) != 0) {
+    if (inventory == nullptr ||
+        damage_notifier_new(config, &inventory->guard, &inventory->notifier) !=
+            0) {
         free(inventory);
         return -ENOMEM;
     }
@@ -456,7 +457,7 @@ int inventory_new(const struct inventory_config *config,
 
 void inventory_free(struct inventory *inventory)
 {
-    if (inventory != NULL) {
+    if (inventory != nullptr) {
         damage_notifier_free(inventory->notifier);
         free(inventory);
     }

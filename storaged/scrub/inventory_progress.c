@@ -86,7 +86,7 @@ void inventory_progress_follow(struct inventory_progress *progress,
                                uint64_t now_s)
 {
     const struct cluster_node *self = cluster_map_node(map, node);
-    bool is_dead = self == NULL || self->is_dead;
+    bool is_dead = self == nullptr || self->is_dead;
     bool is_new = progress->map_version != map->version;
 
     if (progress->layout != map->layout ||

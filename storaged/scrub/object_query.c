@@ -89,7 +89,7 @@ static int query_shard(const struct object_query *object_query,
         return rc == -EHOSTUNREACH ? 0 : rc;
     }
     read_reply(rc, reply, objects, n);
-    gabion__judge_objects_reply__free_unpacked(reply, NULL);
+    gabion__judge_objects_reply__free_unpacked(reply, nullptr);
     return 0;
 }
 
@@ -101,7 +101,7 @@ int object_query_run(const struct object_query *object_query,
 {
     struct request_buffer *buffer = malloc(sizeof *buffer);
     size_t from = 0;
-    int rc = buffer != NULL ? 0 : -ENOMEM;
+    int rc = buffer != nullptr ? 0 : -ENOMEM;
 
     SORT(objects, n, by_shard);
     while (rc == 0 && from < n) {

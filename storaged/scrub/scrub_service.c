@@ -58,7 +58,7 @@ static void handle_scrub(struct rpc_request *rpc, void *context)
     if (request->cluster != scrub_service->cluster) {
         reply.error = ESTALE;
         reply.detail = other_cluster;
-        rpc_reply(rpc, &reply.base, NULL, 0, 0);
+        rpc_reply(rpc, &reply.base, nullptr, 0, 0);
         return;
     }
     if (request->begin) {
@@ -68,11 +68,11 @@ static void handle_scrub(struct rpc_request *rpc, void *context)
     if (request->allow_deletion) {
         inventory_allow_deletion(scrub_service->inventory);
     }
-    if (request->begin && scrub_service->databases != NULL) {
+    if (request->begin && scrub_service->databases != nullptr) {
         db_scrubber_request_pass(scrub_service->databases);
     }
     scrub_service_get_stats(scrub_service, &state, &stats);
-    if (scrub_service->databases != NULL &&
+    if (scrub_service->databases != nullptr &&
         db_scrubber_has_request(scrub_service->databases)) {
         state.is_running = state.is_manual = true;
     }
@@ -86,7 +86,7 @@ static void handle_scrub(struct rpc_request *rpc, void *context)
     reply.n_orphans = stats.n_orphans;
     reply.n_held_orphans = stats.n_held_orphans;
     reply.n_surplus = stats.n_surplus;
-    rpc_reply(rpc, &reply.base, NULL, 0, 0);
+    rpc_reply(rpc, &reply.base, nullptr, 0, 0);
 }
 
 int scrub_service_new(const struct scrub_service_config *config,
@@ -94,12 +94,12 @@ int scrub_service_new(const struct scrub_service_config *config,
 {
     struct scrub_service *scrub_service = calloc(1, sizeof *scrub_service);
     struct inventory_config inventory = { config->store, config->rpc,
-                                          config->node, NULL };
-    struct scrubber_config scrubber = { config->store, NULL, found_damage,
-                                        scrub_service, NULL };
+                                          config->node, nullptr };
+    struct scrubber_config scrubber = { config->store, nullptr, found_damage,
+                                        scrub_service, nullptr };
     int rc;
 
-    if (scrub_service == NULL) {
+    if (scrub_service == nullptr) {
         return -ENOMEM;
     }
     scrub_service->store = config->store;
@@ -129,7 +129,7 @@ int scrub_service_new(const struct scrub_service_config *config,
 
 void scrub_service_free(struct scrub_service *scrub_service)
 {
-    if (scrub_service != NULL) {
+    if (scrub_service != nullptr) {
         scrubber_free(scrub_service->scrubber);
         inventory_free(scrub_service->inventory);
         free(scrub_service);
@@ -140,7 +140,7 @@ int scrub_service_start(struct scrub_service *scrub_service)
 {
     int rc = inventory_start(scrub_service->inventory);
 
-    if (rc == 0 && scrub_service->databases != NULL) {
+    if (rc == 0 && scrub_service->databases != nullptr) {
         rc = db_scrubber_start(scrub_service->databases, &scrub_service->view,
                                scrub_service->store);
     }
@@ -150,7 +150,7 @@ int scrub_service_start(struct scrub_service *scrub_service)
 void scrub_service_stop(struct scrub_service *scrub_service)
 {
     scrubber_stop(scrub_service->scrubber);
-    if (scrub_service->databases != NULL) {
+    if (scrub_service->databases != nullptr) {
         db_scrubber_stop(scrub_service->databases);
     }
     inventory_stop(scrub_service->inventory);

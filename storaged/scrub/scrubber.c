@@ -71,7 +71,7 @@ static int load(struct scrubber *scrubber)
     if (rc == 0) {
         rc = disk_errors_load(scrubber->config.store, &errors);
     }
-    if (rc == 0 && scrubber->config.data != NULL) {
+    if (rc == 0 && scrubber->config.data != nullptr) {
         rc = disk_errors_follow_copy(scrubber->config.store,
                                      scrubber->config.data, &errors);
     }
@@ -98,7 +98,7 @@ static void publish_errors(struct scrubber *scrubber)
     struct disk_errors errors = scrubber->block_errors;
     struct disk_errors metadata_errors = { 0 };
 
-    if (scrubber->config.data != NULL) {
+    if (scrubber->config.data != nullptr) {
         disk_errors_add_databases(scrubber->config.data,
                                   scrubber->vars[VAR_STARTED], &errors,
                                   &metadata_errors);
@@ -349,18 +349,18 @@ int scrubber_new(const struct scrubber_config *config,
 {
     struct scrubber *scrubber = calloc(1, sizeof *scrubber);
 
-    if (scrubber == NULL) {
+    if (scrubber == nullptr) {
         return -ENOMEM;
     }
     scrubber->config = *config;
-    (void)pthread_mutex_init(&scrubber->lock, NULL);
+    (void)pthread_mutex_init(&scrubber->lock, nullptr);
     *ret_scrubber = scrubber;
     return 0;
 }
 
 void scrubber_free(struct scrubber *scrubber)
 {
-    if (scrubber != NULL) {
+    if (scrubber != nullptr) {
         (void)pthread_mutex_destroy(&scrubber->lock);
         free(scrubber);
     }

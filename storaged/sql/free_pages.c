@@ -65,7 +65,7 @@ static int move_pages(struct meta_sql *sql)
         rc = meta_sql_exec(sql, "COMMIT");
     }
     if (sqlite3_get_autocommit(sql->handle) == 0) {
-        (void)sqlite3_exec(sql->handle, "ROLLBACK", NULL, NULL, NULL);
+        (void)sqlite3_exec(sql->handle, "ROLLBACK", nullptr, nullptr, nullptr);
     }
     return rc;
 }

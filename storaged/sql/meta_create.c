@@ -28,7 +28,7 @@ void meta_create_remove(const char *path)
     for (size_t i = 0; i < sizeof suffixes / sizeof suffixes[0]; i++) {
         char *name = sqlite3_mprintf("%s%s", path, suffixes[i]);
 
-        if (name != NULL) {
+        if (name != nullptr) {
             (void)unlink(name);
         }
         sqlite3_free(name);
@@ -50,7 +50,7 @@ int meta_create_move(const char *path, const char *new_path)
         char *from = sqlite3_mprintf("%s%s", path, suffixes[i]);
         char *to = sqlite3_mprintf("%s%s", new_path, suffixes[i]);
 
-        if (from == NULL || to == NULL) {
+        if (from == nullptr || to == nullptr) {
             rc = -ENOMEM;
         } else if (rename(from, to) != 0 && errno != ENOENT) {
             rc = errno == ENOSPC ? -ENOSPC : -EIO;
@@ -72,8 +72,8 @@ static int fill(const char *path, const char *sql)
                                          "PRAGMA auto_vacuum=INCREMENTAL;"
                                          "PRAGMA secure_delete=ON;"
                                          "BEGIN IMMEDIATE",
-                                         NULL, "COMMIT" };
-    sqlite3 *handle = NULL;
+                                         nullptr, "COMMIT" };
+    sqlite3 *handle = nullptr;
     int code = sqlite3_open_v2(path, &handle,
                                SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE |
                                    SQLITE_OPEN_NOMUTEX,
@@ -83,8 +83,8 @@ static int fill(const char *path, const char *sql)
         code = page_vfs_format(handle);
     }
     for (size_t i = 0; i < 3 && code == SQLITE_OK; i++) {
-        code = sqlite3_exec(handle, steps[i] != NULL ? steps[i] : sql, NULL,
-                            NULL, NULL);
+        code = sqlite3_exec(handle, steps[i] != nullptr ? steps[i] : sql,
+                            nullptr, nullptr, nullptr);
     }
     (void)sqlite3_close(handle);
     return meta_sql_errno(code);
@@ -107,7 +107,7 @@ int meta_create(const char *path,
     char *temporary = sqlite3_mprintf("%s.new", path);
     int rc = -ENOMEM;
 
-    if (temporary != NULL) {
+    if (temporary != nullptr) {
         meta_create_remove(temporary);
         rc = fill(temporary, sql);
     }
@@ -118,7 +118,7 @@ int meta_create(const char *path,
         errmsg_set(msg, "cannot create the %s %s: %s", what, path,
                    err_text(rc));
     }
-    if (temporary != NULL) {
+    if (temporary != nullptr) {
         meta_create_remove(temporary);
         sqlite3_free(temporary);
     }

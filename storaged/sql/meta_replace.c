@@ -36,7 +36,7 @@ struct replace {
 
 static void step(const struct replace *replace, unsigned number)
 {
-    if (replace->before != NULL) {
+    if (replace->before != nullptr) {
         replace->before(number);
     }
 }
@@ -56,13 +56,13 @@ static int64_t size_of(const char *path)
 static int checkpoint_old(const struct replace *replace)
 {
     struct meta_sql sql = { 0 };
-    int rc = meta_sql_open(replace->path, NULL, CACHE_KIB, &sql, NULL);
+    int rc = meta_sql_open(replace->path, nullptr, CACHE_KIB, &sql, nullptr);
     int code = SQLITE_OK;
 
     if (rc == 0) {
         (void)sqlite3_busy_timeout(sql.handle, 0);
         code = sqlite3_wal_checkpoint_v2(
-            sql.handle, NULL, SQLITE_CHECKPOINT_TRUNCATE, NULL, NULL);
+            sql.handle, nullptr, SQLITE_CHECKPOINT_TRUNCATE, nullptr, nullptr);
         rc = (code & 0xff) == SQLITE_BUSY ? -EBUSY : meta_sql_errno(code);
     }
     meta_sql_close(&sql);
@@ -151,7 +151,7 @@ int meta_replace(const char *path,
     };
     int rc = -ENOMEM;
 
-    if (replace.wal != NULL && replace.shm != NULL) {
+    if (replace.wal != nullptr && replace.shm != nullptr) {
         rc = replace.dir_fd >= 0 ? run(&replace) : -EIO;
     }
     if (rc != 0) {

@@ -43,15 +43,15 @@ int meta_sql_fail(sqlite3 *handle, int code)
 
 int meta_sql_exec(struct meta_sql *sql, const char *text)
 {
-    int code = sqlite3_exec(sql->handle, text, NULL, NULL, NULL);
+    int code = sqlite3_exec(sql->handle, text, nullptr, nullptr, nullptr);
 
     return code == SQLITE_OK ? 0 : meta_sql_fail(sql->handle, code);
 }
 
 int meta_sql_integer(struct meta_sql *sql, const char *text, int64_t *ret_value)
 {
-    sqlite3_stmt *statement = NULL;
-    int code = sqlite3_prepare_v2(sql->handle, text, -1, &statement, NULL);
+    sqlite3_stmt *statement = nullptr;
+    int code = sqlite3_prepare_v2(sql->handle, text, -1, &statement, nullptr);
     int rc = meta_sql_errno(code);
 
     if (rc == 0) {
@@ -89,9 +89,9 @@ int meta_sql_open(const char *path,
     char pragmas[512];
     int code;
 
-    code = sqlite3_open_v2(path, &ret_sql->handle,
-                           SQLITE_OPEN_READWRITE | SQLITE_OPEN_NOMUTEX,
-                           vfs != NULL ? vfs : page_vfs_name(PAGE_VFS_PLAIN));
+    code = sqlite3_open_v2(
+        path, &ret_sql->handle, SQLITE_OPEN_READWRITE | SQLITE_OPEN_NOMUTEX,
+        vfs != nullptr ? vfs : page_vfs_name(PAGE_VFS_PLAIN));
     if (code == SQLITE_OK) {
         (void)snprintf(pragmas, sizeof pragmas,
                        "PRAGMA journal_mode=WAL; PRAGMA synchronous=NORMAL; "
@@ -100,12 +100,13 @@ int meta_sql_open(const char *path,
                        "PRAGMA cell_size_check=ON; PRAGMA cache_size=-%u",
                        cache_kib);
         (void)sqlite3_busy_timeout(ret_sql->handle, META_SQL_BUSY_MS);
-        code = sqlite3_exec(ret_sql->handle, pragmas, NULL, NULL, NULL);
+        code =
+            sqlite3_exec(ret_sql->handle, pragmas, nullptr, nullptr, nullptr);
     }
     if (code != SQLITE_OK) {
         errmsg_set(msg, "cannot open the metadata database %s: %s", path,
-                   ret_sql->handle != NULL ? sqlite3_errmsg(ret_sql->handle)
-                                           : "out of memory");
+                   ret_sql->handle != nullptr ? sqlite3_errmsg(ret_sql->handle)
+                                              : "out of memory");
     }
     return schema_classify(ret_sql->handle, "", meta_sql_errno(code));
 }
@@ -118,14 +119,14 @@ int meta_sql_prepare(struct meta_sql *sql, const char *const texts[], size_t n)
         return 0;
     }
     statements = reallocarray(sql->statements, n, sizeof(sqlite3_stmt *));
-    if (statements == NULL) {
+    if (statements == nullptr) {
         return -ENOMEM;
     }
     sql->statements = statements;
     for (size_t i = sql->n_statements; i < n; i++) {
-        int code =
-            sqlite3_prepare_v3(sql->handle, texts[i], -1,
-                               SQLITE_PREPARE_PERSISTENT, &statements[i], NULL);
+        int code = sqlite3_prepare_v3(sql->handle, texts[i], -1,
+                                      SQLITE_PREPARE_PERSISTENT, &statements[i],
+                                      nullptr);
 
         if (code != SQLITE_OK) {
             return meta_sql_fail(sql->handle, code);
@@ -142,14 +143,14 @@ struct meta_sql_cached {
 
 static int add_cached(struct meta_sql *sql, const char *text)
 {
-    sqlite3_stmt *statement = NULL;
+    sqlite3_stmt *statement = nullptr;
     int code;
 
     if (ARRAY_GROW(&sql->cached, sql->n_cached) != 0) {
         return -ENOMEM;
     }
     code = sqlite3_prepare_v3(sql->handle, text, -1, SQLITE_PREPARE_PERSISTENT,
-                              &statement, NULL);
+                              &statement, nullptr);
     if (code != SQLITE_OK) {
         return meta_sql_fail(sql->handle, code);
     }
@@ -182,7 +183,7 @@ int meta_sql_change(struct meta_sql *sql,
                     const int64_t values[],
                     size_t n)
 {
-    sqlite3_stmt *statement = NULL;
+    sqlite3_stmt *statement = nullptr;
     int rc = meta_sql_query(sql, text, values, n, &statement);
 
     return rc != 0 ? rc : meta_sql_run(statement);
@@ -194,7 +195,7 @@ int meta_sql_fetch(struct meta_sql *sql,
                    size_t n,
                    int64_t ret_columns[])
 {
-    sqlite3_stmt *row = NULL;
+    sqlite3_stmt *row = nullptr;
     int rc = meta_sql_query(sql, text, values, n, &row);
 
     if (rc == 0) {
@@ -217,7 +218,7 @@ void meta_sql_close(struct meta_sql *sql)
         (void)sqlite3_finalize(sql->statements[i]);
     }
     free(sql->statements);
-    if (sql->handle != NULL) {
+    if (sql->handle != nullptr) {
         int code = sqlite3_close(sql->handle);
 
         assert(code == SQLITE_OK);

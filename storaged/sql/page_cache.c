@@ -82,7 +82,7 @@ static size_t allocation_size(const struct cache *cache)
 
 static void free_page(struct cached_page *page)
 {
-    if (page != NULL) {
+    if (page != nullptr) {
         (void)atomic_fetch_sub(&pool.size, page->size);
         free(page);
     }
@@ -101,7 +101,7 @@ static void unlock_cache(struct cache *cache)
     const struct cached_page *first = TAILQ_FIRST(&cache->unpinned);
 
     atomic_store_explicit(&cache->oldest,
-                          first != NULL ? first->used_at : NO_PAGE,
+                          first != nullptr ? first->used_at : NO_PAGE,
                           memory_order_relaxed);
     atomic_store_explicit(
         &cache->pinned_size,
@@ -122,7 +122,7 @@ static void forget_shortcut(struct cache *cache, const struct cached_page *page)
     struct cached_page **shortcut = &cache->shortcuts[page->number % SHORTCUTS];
 
     if (page->is_pinned && *shortcut == page) {
-        *shortcut = NULL;
+        *shortcut = nullptr;
     }
 }
 
@@ -162,7 +162,7 @@ static void delist_locked(struct cache *cache, struct cached_page *page)
 static struct cached_page *take_locked(struct cache *cache,
                                        struct cached_page *page)
 {
-    if (page != NULL) {
+    if (page != nullptr) {
         delist_locked(cache, page);
         hash_table_remove(&cache->pages, &page->link);
         if (cache->pages.n_entries == 0) {
@@ -178,7 +178,7 @@ static void free_from_locked(struct cache *cache,
 {
     struct cached_page *page = TAILQ_FIRST(list);
 
-    while (page != NULL) {
+    while (page != nullptr) {
         struct cached_page *next = TAILQ_NEXT(page, order);
 
         if (page->number >= number) {
@@ -202,8 +202,8 @@ static void free_numbers_locked(struct cache *cache, unsigned number)
  * caller holds no cache's lock. */
 static struct cached_page *take_oldest(void)
 {
-    struct cached_page *page = NULL;
-    struct cache *victim = NULL;
+    struct cached_page *page = nullptr;
+    struct cache *victim = nullptr;
     uint64_t oldest = NO_PAGE;
     struct cache *cache;
 
@@ -217,7 +217,7 @@ static struct cached_page *take_oldest(void)
             victim = cache;
         }
     }
-    if (victim != NULL) {
+    if (victim != nullptr) {
         (void)pthread_mutex_lock(&victim->lock);
         page = take_locked(victim, TAILQ_FIRST(&victim->unpinned));
         unlock_cache(victim);
@@ -235,14 +235,15 @@ static bool fits(size_t size)
  * and is consumed. */
 static struct cached_page *obtain(struct cached_page *old, size_t size)
 {
-    struct cached_page *page = old == NULL && !fits(size) ? take_oldest() : old;
+    struct cached_page *page =
+        old == nullptr && !fits(size) ? take_oldest() : old;
 
-    if (page != NULL && page->size == size) {
+    if (page != nullptr && page->size == size) {
         return page;
     }
     free_page(page);
     page = malloc(size);
-    if (page != NULL) {
+    if (page != nullptr) {
         page->size = size;
         (void)atomic_fetch_add(&pool.size, size);
     }
@@ -254,7 +255,7 @@ void page_cache_set_limit(uint64_t limit)
     struct cached_page *page;
 
     atomic_store(&pool.limit, limit);
-    while (!fits(0) && (page = take_oldest()) != NULL) {
+    while (!fits(0) && (page = take_oldest()) != nullptr) {
         free_page(page);
     }
 }
@@ -290,14 +291,14 @@ static sqlite3_pcache *cache_create(int content_size,
 {
     struct cache *cache = calloc(1, sizeof *cache);
 
-    if (cache == NULL) {
-        return NULL;
+    if (cache == nullptr) {
+        return nullptr;
     }
     cache->content_size = (size_t)content_size;
     cache->extra_size = (size_t)extra_size;
     cache->is_purgeable = is_purgeable != 0;
     atomic_init(&cache->oldest, NO_PAGE);
-    (void)pthread_mutex_init(&cache->lock, NULL);
+    (void)pthread_mutex_init(&cache->lock, nullptr);
     TAILQ_INIT(&cache->pinned);
     TAILQ_INIT(&cache->unpinned);
     (void)pthread_mutex_lock(&pool.lock);
@@ -338,8 +339,8 @@ static struct cached_page *add_page(sqlite3_pcache *handle,
     struct cache *cache = (struct cache *)handle;
     struct cached_page *page = obtain(old, allocation_size(cache));
 
-    if (page == NULL) {
-        return NULL;
+    if (page == nullptr) {
+        return nullptr;
     }
     (void)atomic_fetch_add_explicit(&pool.n_misses, 1, memory_order_relaxed);
     page->base.pBuf = page + 1;
@@ -358,10 +359,10 @@ static struct cached_page *pin_page(sqlite3_pcache *handle,
 {
     struct cache *cache = lock_cache(handle);
     struct cached_page *page = find_locked(cache, number);
-    bool adds = page == NULL && create != CREATE_NEVER &&
+    bool adds = page == nullptr && create != CREATE_NEVER &&
                 !(create == CREATE_IF_EASY && pins_too_much_locked(cache));
 
-    if (page != NULL && !page->is_pinned) {
+    if (page != nullptr && !page->is_pinned) {
         delist_locked(cache, page);
         enlist_locked(cache, page, true);
     } else if (adds && cache->pages.n_entries >= cache->n_max) {
@@ -378,7 +379,7 @@ static sqlite3_pcache_page *cache_fetch(sqlite3_pcache *handle,
     struct cached_page **shortcut =
         &((struct cache *)handle)->shortcuts[number % SHORTCUTS];
 
-    if (*shortcut == NULL || (*shortcut)->number != number) {
+    if (*shortcut == nullptr || (*shortcut)->number != number) {
         *shortcut = pin_page(handle, number, create);
     }
     return (sqlite3_pcache_page *)*shortcut;

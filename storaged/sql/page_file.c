@@ -49,7 +49,7 @@ static int table_set(struct page_table *table, uint32_t number, uint32_t value)
 static void table_clear(struct page_table *table)
 {
     free(table->values);
-    *table = (struct page_table){ NULL, 0 };
+    *table = (struct page_table){ nullptr, 0 };
 }
 
 int page_file_remember(struct page_file *file,
@@ -483,22 +483,22 @@ static int file_new(const char *path,
     struct page_file *file = calloc(1, sizeof *file);
     int rc;
 
-    if (file == NULL) {
+    if (file == nullptr) {
         return -ENOMEM;
     }
-    (void)pthread_mutex_init(&file->io_lock, NULL);
-    (void)pthread_mutex_init(&file->lock, NULL);
+    (void)pthread_mutex_init(&file->io_lock, nullptr);
+    (void)pthread_mutex_init(&file->lock, nullptr);
     page_shm_init(&file->shm);
     file->seal_fd = -1;
     /* The clock keeps generations growing when a seal has been lost. */
     file->generation = (uint64_t)clock_real_ns();
     file->path = strdup(path);
-    if (file->path == NULL ||
+    if (file->path == nullptr ||
         asprintf(&file->wal_path, "%s-wal", file->path) < 0) {
-        file->wal_path = NULL;
+        file->wal_path = nullptr;
     }
     file->fd = open(path, O_RDONLY | O_CLOEXEC);
-    if (file->path == NULL || file->wal_path == NULL) {
+    if (file->path == nullptr || file->wal_path == nullptr) {
         rc = -ENOMEM;
     } else {
         rc = file->fd >= 0 ? load(file, is_writable) : -errno;
@@ -516,7 +516,7 @@ static struct page_file **find_locked(const char *path)
 {
     struct page_file **link = &files;
 
-    while (*link != NULL && strcmp((*link)->path, path) != 0) {
+    while (*link != nullptr && strcmp((*link)->path, path) != 0) {
         link = &(*link)->next;
     }
     return link;
@@ -531,10 +531,10 @@ int page_file_open(const char *path,
 
     LOCK_GUARD(&files_lock);
     link = find_locked(path);
-    if (*link == NULL) {
+    if (*link == nullptr) {
         rc = file_new(path, is_writable, link);
     }
-    if (*link != NULL) {
+    if (*link != nullptr) {
         (*link)->n_connections++;
         *ret_file = *link;
     }
@@ -560,7 +560,7 @@ struct page_file *page_file_find_and_lock(const char *path)
 
     (void)pthread_mutex_lock(&files_lock);
     file = *find_locked(path);
-    if (file != NULL) {
+    if (file != nullptr) {
         (void)pthread_mutex_lock(&file->io_lock);
     }
     (void)pthread_mutex_unlock(&files_lock);

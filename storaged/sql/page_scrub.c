@@ -21,7 +21,7 @@ static int acquire(const char *path, struct page_file **ret_file)
         return rc;
     }
     *ret_file = page_file_find_and_lock(full);
-    return *ret_file != NULL ? 0 : -ENOENT;
+    return *ret_file != nullptr ? 0 : -ENOENT;
 }
 
 /* Check a frame of `wal` in the log `fd`, which is -1 if the log is missing. */

@@ -22,8 +22,8 @@ static_assert(PAGE_SHM_LOCKS == SQLITE_SHM_NLOCK, "as many as SQLite uses");
 
 void page_shm_init(struct page_shm *shm)
 {
-    *shm = (struct page_shm){ .regions = NULL };
-    (void)pthread_mutex_init(&shm->lock, NULL);
+    *shm = (struct page_shm){ .regions = nullptr };
+    (void)pthread_mutex_init(&shm->lock, nullptr);
 }
 
 void page_shm_close(struct page_shm *shm)
@@ -36,7 +36,7 @@ static int add_region_locked(struct page_shm *shm, size_t size)
 {
     void *region = calloc(1, size);
 
-    if (region == NULL || ARRAY_GROW(&shm->regions, shm->n_regions) != 0) {
+    if (region == nullptr || ARRAY_GROW(&shm->regions, shm->n_regions) != 0) {
         free(region);
         return SQLITE_NOMEM;
     }
@@ -58,7 +58,7 @@ int page_shm_map(struct page_shm *shm,
     while (code == SQLITE_OK && shm->n_regions <= region) {
         code = add_region_locked(shm, size);
     }
-    *ret_memory = code == SQLITE_OK ? shm->regions[region] : NULL;
+    *ret_memory = code == SQLITE_OK ? shm->regions[region] : nullptr;
     return code;
 }
 
@@ -148,7 +148,7 @@ void page_shm_unmap(struct page_shm *shm, struct page_shm_user *user)
             free(shm->regions[i]);
         }
         free(shm->regions);
-        shm->regions = NULL;
+        shm->regions = nullptr;
         shm->n_regions = 0;
     }
 }

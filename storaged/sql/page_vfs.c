@@ -530,12 +530,12 @@ static int open_file(sqlite3_vfs *vfs,
     sqlite3_file *disk = (sqlite3_file *)(handle + 1);
     int code;
 
-    if (path == NULL || (!is_log && (flags & SQLITE_OPEN_MAIN_DB) == 0)) {
+    if (path == nullptr || (!is_log && (flags & SQLITE_OPEN_MAIN_DB) == 0)) {
         return below[kind]->xOpen(below[kind], path, base, flags, ret_flags);
     }
     *handle =
         (struct handle){ .shim.disk = disk, .kind = kind, .is_log = is_log };
-    disk->pMethods = NULL;
+    disk->pMethods = nullptr;
     code = below[kind]->xOpen(below[kind], path, disk, flags, ret_flags);
     if (code == SQLITE_OK && is_log) {
         const struct handle *owner =
@@ -550,7 +550,7 @@ static int open_file(sqlite3_vfs *vfs,
     }
     if (code == SQLITE_OK) {
         base->pMethods = is_log ? &log_methods : &main_methods;
-    } else if (disk->pMethods != NULL) {
+    } else if (disk->pMethods != nullptr) {
         (void)disk->pMethods->xClose(disk);
     }
     return code;
@@ -571,7 +571,7 @@ static int retire_if_log(const char *path)
     memcpy(main_path, path, length);
     main_path[length] = '\0';
     file = page_file_find_and_lock(main_path);
-    if (file == NULL) {
+    if (file == nullptr) {
         return 0;
     }
     rc = atomic_load(&file->is_damaged) ? -EBADMSG
@@ -592,15 +592,15 @@ static int delete_file(sqlite3_vfs *vfs, const char *path, int syncs_directory)
 /* wal_vfs registers first, so that it wraps SQLite's VFS and not this one. */
 static void register_all(void)
 {
-    if (wal_vfs_name() == NULL) {
+    if (wal_vfs_name() == nullptr) {
         return;
     }
-    below[PAGE_VFS_PLAIN] = sqlite3_vfs_find(NULL);
+    below[PAGE_VFS_PLAIN] = sqlite3_vfs_find(nullptr);
     below[PAGE_VFS_BATCHED] = sqlite3_vfs_find(wal_vfs_name());
     below[PAGE_VFS_DURABLE] = sqlite3_vfs_find(wal_vfs_durable_name());
     for (int i = 0; i < PAGE_VFS_KINDS; i++) {
         own[i] = *below[i];
-        own[i].pNext = NULL;
+        own[i].pNext = nullptr;
         own[i].zName = names[i];
         own[i].szOsFile += (int)sizeof(struct handle);
         own[i].xOpen = open_file;
@@ -628,24 +628,25 @@ const char *page_vfs_unchecked_name(void)
 {
     const sqlite3_vfs *vfs = initialize();
 
-    return vfs != NULL ? vfs->zName : NULL;
+    return vfs != nullptr ? vfs->zName : nullptr;
 }
 
 /* The main file of a connection; NULL if it does not use this VFS. */
 static sqlite3_file *main_file_of(sqlite3 *handle)
 {
-    sqlite3_file *base = NULL;
+    sqlite3_file *base = nullptr;
     int code =
         sqlite3_file_control(handle, "main", SQLITE_FCNTL_FILE_POINTER, &base);
 
-    return code == SQLITE_OK && base->pMethods == &main_methods ? base : NULL;
+    return code == SQLITE_OK && base->pMethods == &main_methods ? base
+                                                                : nullptr;
 }
 
 bool page_vfs_is_damaged(sqlite3 *handle)
 {
     sqlite3_file *base = main_file_of(handle);
 
-    return base != NULL && atomic_load(&handle_of(base)->file->is_damaged);
+    return base != nullptr && atomic_load(&handle_of(base)->file->is_damaged);
 }
 
 int page_vfs_format(sqlite3 *handle)
@@ -655,7 +656,7 @@ int page_vfs_format(sqlite3 *handle)
     sqlite3_int64 size = 0;
     int code;
 
-    if (base == NULL) {
+    if (base == nullptr) {
         return SQLITE_MISUSE;
     }
     code = vfs_shim_file_size(base, &size);
@@ -663,7 +664,8 @@ int page_vfs_format(sqlite3 *handle)
         return code;
     }
     atomic_store(&handle_of(base)->file->has_trailers, true);
-    code = sqlite3_exec(handle, "PRAGMA page_size=4096", NULL, NULL, NULL);
+    code = sqlite3_exec(handle, "PRAGMA page_size=4096", nullptr, nullptr,
+                        nullptr);
     return code != SQLITE_OK
                ? code
                : sqlite3_file_control(handle, "main",
@@ -675,7 +677,7 @@ int page_vfs_full_path(const char *path, char ret_full[PATH_MAX])
     sqlite3_vfs *vfs = initialize();
     int code;
 
-    if (vfs == NULL) {
+    if (vfs == nullptr) {
         return -ENOMEM;
     }
     code = vfs->xFullPathname(vfs, path, PATH_MAX, ret_full);

@@ -33,7 +33,7 @@ int page_watch_new(const char *path,
         return -ENAMETOOLONG;
     }
     watch = calloc(1, sizeof *watch);
-    if (watch == NULL) {
+    if (watch == nullptr) {
         return -ENOMEM;
     }
     memcpy(watch->given, path, strlen(path) + 1);
@@ -52,7 +52,7 @@ int page_watch_new(const char *path,
 
 void page_watch_free(struct page_watch *watch)
 {
-    if (watch == NULL) {
+    if (watch == nullptr) {
         return;
     }
     (void)pthread_mutex_lock(&lock);
@@ -65,7 +65,7 @@ static struct page_watch *find_locked(const char *full_path)
 {
     struct page_watch *watch = LIST_FIRST(&watches);
 
-    while (watch != NULL && strcmp(watch->path, full_path) != 0) {
+    while (watch != nullptr && strcmp(watch->path, full_path) != 0) {
         watch = LIST_NEXT(watch, link);
     }
     return watch;
@@ -74,28 +74,28 @@ static struct page_watch *find_locked(const char *full_path)
 bool page_watch_next(const char *directory, char path[PATH_MAX])
 {
     size_t length = strlen(directory);
-    const char *next = NULL;
+    const char *next = nullptr;
     const struct page_watch *w;
 
     (void)pthread_mutex_lock(&lock);
     LIST_FOREACH (w, &watches, link) {
         if (strncmp(w->given, directory, length) == 0 &&
             w->given[length] == '/' && strcmp(w->given, path) > 0 &&
-            (next == NULL || strcmp(w->given, next) < 0)) {
+            (next == nullptr || strcmp(w->given, next) < 0)) {
             next = w->given;
         }
     }
-    if (next != NULL) {
+    if (next != nullptr) {
         memcpy(path, next, strlen(next) + 1);
     }
     (void)pthread_mutex_unlock(&lock);
-    return next != NULL;
+    return next != nullptr;
 }
 
 bool page_watch_exists(const char *full_path)
 {
     LOCK_GUARD(&lock);
-    return find_locked(full_path) != NULL;
+    return find_locked(full_path) != nullptr;
 }
 
 void page_watch_notify(const char *full_path, const char *why)
@@ -104,7 +104,7 @@ void page_watch_notify(const char *full_path, const char *why)
 
     LOCK_GUARD(&lock);
     watch = find_locked(full_path);
-    if (watch != NULL) {
+    if (watch != nullptr) {
         watch->damaged(watch->context, why);
     }
 }

@@ -91,7 +91,7 @@ static int align(struct redo_log *log)
         log->sector_size = usable_alignment(st.stx_dio_offset_align);
     }
     log->record = aligned_alloc(memory_alignment, REDO_RECORD_MAX);
-    return log->record != NULL ? 0 : -ENOMEM;
+    return log->record != nullptr ? 0 : -ENOMEM;
 }
 
 /* Write from the buffer. If the alignment is refused, stop using direct I/O. */
@@ -138,7 +138,7 @@ int redo_log_open(const char *path, struct redo_log **ret_log)
     struct redo_log *log = calloc(1, sizeof *log);
     int rc;
 
-    if (log == NULL) {
+    if (log == nullptr) {
         return -ENOMEM;
     }
     log->fd = log->seal_fd = -1;
@@ -163,7 +163,7 @@ int redo_log_open(const char *path, struct redo_log **ret_log)
 
 void redo_log_close(struct redo_log *log)
 {
-    if (log == NULL) {
+    if (log == nullptr) {
         return;
     }
     if (log->fd >= 0) {
@@ -273,7 +273,8 @@ int redo_log_erase(const char *path)
         return errno == ENOENT ? 0 : -errno;
     }
     zeros = calloc(1, REDO_LOG_SIZE);
-    rc = zeros != NULL ? fd_pwrite_all(fd, zeros, REDO_LOG_SIZE, 0) : -ENOMEM;
+    rc =
+        zeros != nullptr ? fd_pwrite_all(fd, zeros, REDO_LOG_SIZE, 0) : -ENOMEM;
     if (rc == 0 && fdatasync(fd) != 0) {
         rc = -errno;
     }
@@ -421,7 +422,7 @@ int redo_log_replay(const char *path,
     uint32_t offset = 0;
     uint32_t n = 0;
     size_t size;
-    int rc = content != NULL ? name_of(path, name) : -ENOMEM;
+    int rc = content != nullptr ? name_of(path, name) : -ENOMEM;
 
     if (rc == 0) {
         rc = read_durable(name, content);

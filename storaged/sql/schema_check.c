@@ -39,8 +39,8 @@ static int find_part(sqlite3_stmt *actual, sqlite3_stmt *expected)
 
 static int find_parts(sqlite3 *handle, sqlite3_stmt *expected)
 {
-    sqlite3_stmt *actual = NULL;
-    int code = sqlite3_prepare_v2(handle, parts_query, -1, &actual, NULL);
+    sqlite3_stmt *actual = nullptr;
+    int code = sqlite3_prepare_v2(handle, parts_query, -1, &actual, nullptr);
     /* The model has accepted this query, so the cause is in the file. */
     int rc = code == SQLITE_ERROR ? -EBADMSG : meta_sql_errno(code);
 
@@ -53,16 +53,16 @@ static int find_parts(sqlite3 *handle, sqlite3_stmt *expected)
 
 int schema_check(sqlite3 *handle, const char *schema)
 {
-    sqlite3 *model = NULL;
-    sqlite3_stmt *expected = NULL;
+    sqlite3 *model = nullptr;
+    sqlite3_stmt *expected = nullptr;
     int code = sqlite3_open(":memory:", &model);
     int rc;
 
     if (code == SQLITE_OK) {
-        code = sqlite3_exec(model, schema, NULL, NULL, NULL);
+        code = sqlite3_exec(model, schema, nullptr, nullptr, nullptr);
     }
     if (code == SQLITE_OK) {
-        code = sqlite3_prepare_v2(model, parts_query, -1, &expected, NULL);
+        code = sqlite3_prepare_v2(model, parts_query, -1, &expected, nullptr);
     }
     rc =
         code == SQLITE_OK ? find_parts(handle, expected) : meta_sql_errno(code);

@@ -22,13 +22,14 @@ static bool has_room(const char *path, uint64_t content_size)
 /* Whether the directory of SQLite's temporary files exists and has room. */
 static bool has_temporary_room(sqlite3 *handle, uint64_t content_size)
 {
-    char *name = NULL;
+    char *name = nullptr;
     int code = sqlite3_file_control(handle, "main", SQLITE_FCNTL_TEMPFILENAME,
                                     (void *)&name);
-    char *slash = code == SQLITE_OK && name != NULL ? strrchr(name, '/') : NULL;
+    char *slash =
+        code == SQLITE_OK && name != nullptr ? strrchr(name, '/') : nullptr;
     bool has = false;
 
-    if (slash != NULL) {
+    if (slash != nullptr) {
         slash[1] = '\0';
         has = has_room(name, content_size);
     }
@@ -55,8 +56,8 @@ static int vacuum(struct meta_sql *sql, uint64_t content_size)
     if (rc == 0) {
         rc = meta_sql_exec(sql, "PRAGMA auto_vacuum=INCREMENTAL; VACUUM");
     }
-    (void)sqlite3_exec(sql->handle, "PRAGMA temp_store=MEMORY", NULL, NULL,
-                       NULL);
+    (void)sqlite3_exec(sql->handle, "PRAGMA temp_store=MEMORY", nullptr,
+                       nullptr, nullptr);
     return rc;
 }
 

@@ -39,7 +39,7 @@ static const struct step {
     { "a new database",
       "PRAGMA page_size = 512; PRAGMA journal_mode = WAL; PRAGMA synchronous = "
       "FULL; CREATE TABLE t(x)",
-      NULL },
+      nullptr },
     { "a commit", "INSERT INTO t VALUES (1)", "wsC" },
     { "a checkpoint", "PRAGMA wal_checkpoint", "LsKWS" },
     { "a restart of the log", "INSERT INTO t VALUES (2)", "LwswsC" },
@@ -202,7 +202,7 @@ static int open_file(sqlite3_vfs *vfs,
         file->write_letter = (flags & SQLITE_OPEN_WAL) != 0 ? 'w' : 'W';
         file->sync_letter = (flags & SQLITE_OPEN_WAL) != 0 ? 's' : 'S';
     }
-    if (ret_flags != NULL) {
+    if (ret_flags != nullptr) {
         *ret_flags = flags;
     }
     return SQLITE_OK;
@@ -242,9 +242,9 @@ static int run_steps(sqlite3 *handle, struct errmsg *msg)
         int code;
 
         memset(calls, 0, sizeof calls);
-        code = sqlite3_exec(handle, steps[i].sql, NULL, NULL, NULL);
+        code = sqlite3_exec(handle, steps[i].sql, nullptr, nullptr, nullptr);
         if (code != SQLITE_OK ||
-            (steps[i].calls != NULL && strcmp(steps[i].calls, calls) != 0)) {
+            (steps[i].calls != nullptr && strcmp(steps[i].calls, calls) != 0)) {
             errmsg_set(
                 msg,
                 "SQLite %s is installed, which handles %s in an unknown way "
@@ -259,12 +259,12 @@ static int run_steps(sqlite3 *handle, struct errmsg *msg)
 
 int sql_self_check(struct errmsg *msg)
 {
-    const sqlite3_vfs *usual = sqlite3_vfs_find(NULL);
-    sqlite3 *handle = NULL;
+    const sqlite3_vfs *usual = sqlite3_vfs_find(nullptr);
+    sqlite3 *handle = nullptr;
     sqlite3_vfs vfs;
     int rc;
 
-    if (usual == NULL) {
+    if (usual == nullptr) {
         errmsg_set(msg, "SQLite cannot be initialised");
         return -ENOTSUP;
     }

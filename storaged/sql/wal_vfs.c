@@ -283,10 +283,10 @@ static int open_disk(struct wal_file *wal,
     if (code != SQLITE_OK) {
         return code;
     }
-    disk->pMethods = NULL;
+    disk->pMethods = nullptr;
     code = wal_vfs.base->xOpen(wal_vfs.base, path, disk, flags, ret_flags);
     if (code != SQLITE_OK) {
-        if (disk->pMethods != NULL) {
+        if (disk->pMethods != nullptr) {
             (void)disk->pMethods->xClose(disk);
         }
         return code;
@@ -312,7 +312,7 @@ static int open_file(sqlite3_vfs *vfs,
     *wal = (struct wal_file){ .shim.disk = (sqlite3_file *)(wal + 1),
                               .is_durable = vfs == &wal_vfs.durable };
     wal->bytes = malloc(COLLECT_MAX + FILE_PAGE);
-    if (wal->bytes == NULL) {
+    if (wal->bytes == nullptr) {
         return SQLITE_NOMEM;
     }
     code = open_disk(wal, path, flags, ret_flags);
@@ -331,12 +331,12 @@ static void register_vfs(void)
     if (sqlite3_initialize() != SQLITE_OK) {
         return;
     }
-    wal_vfs.base = sqlite3_vfs_find(NULL);
-    if (wal_vfs.base == NULL) {
+    wal_vfs.base = sqlite3_vfs_find(nullptr);
+    if (wal_vfs.base == nullptr) {
         return;
     }
     wal_vfs.vfs = *wal_vfs.base;
-    wal_vfs.vfs.pNext = NULL;
+    wal_vfs.vfs.pNext = nullptr;
     wal_vfs.vfs.zName = NAME;
     wal_vfs.vfs.szOsFile += (int)sizeof(struct wal_file);
     wal_vfs.vfs.xOpen = open_file;
@@ -352,7 +352,7 @@ static const char *name_of(const char *name)
     static pthread_once_t once = PTHREAD_ONCE_INIT;
 
     (void)pthread_once(&once, register_vfs);
-    return wal_vfs.is_registered ? name : NULL;
+    return wal_vfs.is_registered ? name : nullptr;
 }
 
 const char *wal_vfs_name(void)

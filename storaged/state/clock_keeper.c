@@ -68,14 +68,14 @@ void clock_keeper_init(struct clock_keeper *keeper,
                        uint64_t cluster,
                        struct agreed_time *time)
 {
-    ProtobufCMessage *message = NULL;
+    ProtobufCMessage *message = nullptr;
     struct expiry_clock clock = { .time_ms = UNKNOWN_MS };
     int rc = state_file_load_in(dir, NAME, &gabion__expiry_clock__descriptor,
                                 &message, &(struct errmsg){ "" });
 
     if (rc == 0) {
         rc = decode((const Gabion__ExpiryClock *)message, &clock);
-        protobuf_c_message_free_unpacked(message, NULL);
+        protobuf_c_message_free_unpacked(message, nullptr);
     }
     if (rc != 0 && rc != -ENOENT) {
         log_warn("cannot read the expiry clock dir=%s error=\"%s\"", dir,
@@ -85,7 +85,7 @@ void clock_keeper_init(struct clock_keeper *keeper,
                                      .time = time,
                                      .saved_time_ms = clock.time_ms,
                                      .saved_at_ms = clock_mono_ms() };
-    (void)pthread_mutex_init(&keeper->lock, NULL);
+    (void)pthread_mutex_init(&keeper->lock, nullptr);
     (void)snprintf(keeper->dir, sizeof keeper->dir, "%s", dir);
     agreed_time_set_clock(time, &clock);
 }
@@ -159,7 +159,7 @@ static void handle_confirm_time(struct rpc_request *rpc, void *context)
         log_info("an administrator has confirmed the time time_ms=%" PRId64,
                  request->time_ms);
     }
-    rpc_reply(rpc, &reply.base, NULL, 0, 0);
+    rpc_reply(rpc, &reply.base, nullptr, 0, 0);
 }
 
 void clock_keeper_bind(struct clock_keeper *keeper,

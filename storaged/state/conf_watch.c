@@ -132,7 +132,7 @@ static void compare_node(const struct comparison *maps,
     const struct cluster_node *first = cluster_map_node(maps->first, node->id);
     char text[ZONE_NAME_SIZE];
 
-    first = first != NULL ? first : &added;
+    first = first != nullptr ? first : &added;
     if (is_ignored(node->zone, first->zone, current->zone)) {
         report_node(maps, node->id, "zone",
                     node->zone != 0
@@ -155,7 +155,7 @@ static void compare_nodes(const struct comparison *maps)
         const struct cluster_node *current =
             cluster_map_node(maps->current, node->id);
 
-        if (current != NULL) {
+        if (current != nullptr) {
             compare_node(maps, node, current);
         } else if (node->id > maps->current->last_node) {
             errmsg_set(&warning,
@@ -168,8 +168,8 @@ static void compare_nodes(const struct comparison *maps)
     for (size_t i = 0; i < maps->first->n_nodes; i++) {
         uint32_t id = maps->first->nodes[i].id;
 
-        if (cluster_map_node(maps->conf, id) == NULL &&
-            cluster_map_node(maps->current, id) != NULL) {
+        if (cluster_map_node(maps->conf, id) == nullptr &&
+            cluster_map_node(maps->current, id) != nullptr) {
             errmsg_set(&warning,
                        "deleting [node %" PRIu32 "] from cluster.conf has no "
                        "effect: run gabion node drain %" PRIu32
@@ -253,7 +253,7 @@ static void load_if_changed(struct conf_watch *watch)
     watch->file = file;
     watch->version = 0;
     cluster_map_unref(watch->conf);
-    watch->conf = NULL;
+    watch->conf = nullptr;
     if (cluster_map_load_unplaced(watch->path, &watch->conf, &why) != 0) {
         errmsg_set(&watch->failure, "the node cannot start again: %s",
                    why.text);
@@ -269,7 +269,7 @@ static int64_t check(void *context)
     struct summary summary = { .first = { "" } };
     struct cluster_map *current;
 
-    if (first == NULL) {
+    if (first == nullptr) {
         return POLL_MS;
     }
     load_if_changed(watch);
@@ -279,14 +279,14 @@ static int64_t check(void *context)
         return POLL_MS;
     }
     watch->version = current->version;
-    if (watch->conf != NULL) {
+    if (watch->conf != nullptr) {
         conf_watch_compare(watch->conf, first, current, summarize, &summary);
     } else {
         summarize(&summary, watch->failure.text);
     }
     if (summary.digest != watch->digest) {
         watch->digest = summary.digest;
-        if (watch->conf != NULL) {
+        if (watch->conf != nullptr) {
             conf_watch_compare(watch->conf, first, current, log_warning, watch);
         } else {
             log_warning(watch, watch->failure.text);
@@ -303,11 +303,11 @@ int conf_watch_start(const struct conf_watch_config *config,
     struct conf_watch *watch = calloc(1, sizeof *watch);
     int rc = -ENOMEM;
 
-    if (watch != NULL) {
+    if (watch != nullptr) {
         watch->config = *config;
         watch->config.path = watch->path = strdup(config->path);
     }
-    if (watch != NULL && watch->path != NULL) {
+    if (watch != nullptr && watch->path != nullptr) {
         rc = worker_start_shared(&watch->worker, "conf-watch", check, watch, 0);
     }
     if (rc != 0) {
@@ -320,7 +320,7 @@ int conf_watch_start(const struct conf_watch_config *config,
 
 void conf_watch_stop(struct conf_watch *watch)
 {
-    if (watch != NULL) {
+    if (watch != nullptr) {
         worker_stop(&watch->worker);
         cluster_map_unref(watch->conf);
         free(watch->path);

@@ -78,12 +78,12 @@ static int scan_class(struct scan *scan, const struct file_class *class)
 /* The user's name, or the number if the user has no name. */
 static void print_user(uid_t uid, char ret_name[USER_NAME_SIZE])
 {
-    struct passwd *found = NULL;
+    struct passwd *found = nullptr;
     struct passwd entry;
     char buffer[1024];
 
     if (getpwuid_r(uid, &entry, buffer, sizeof buffer, &found) == 0 &&
-        found != NULL) {
+        found != nullptr) {
         (void)snprintf(ret_name, USER_NAME_SIZE, "%s", found->pw_name);
     } else {
         (void)snprintf(ret_name, USER_NAME_SIZE, "%u", uid);

@@ -38,7 +38,7 @@ static int read_file(const struct data_keys *keys,
 {
     struct errmsg why = { "" };
 
-    if (keys->path == NULL) {
+    if (keys->path == nullptr) {
         errmsg_set(msg,
                    "node %" PRIu32
                    " has no keys: set keys = FILE in its storaged.conf",
@@ -132,7 +132,7 @@ static int check_unexposed(const struct data_keys *keys, struct errmsg *msg)
 {
     char marker[PATH_MAX];
 
-    if (keys->path == NULL) {
+    if (keys->path == nullptr) {
         return 0;
     }
     (void)snprintf(marker, sizeof marker, "%s" KEY_FILE_EXPOSED, keys->path);
@@ -184,11 +184,11 @@ void data_keys_list(const struct data_keys *keys,
                     protobuf_c_boolean *ret_has)
 {
     struct key_file file;
-    bool has_file = map->n_keys > 0 && read_file(keys, &file, NULL) == 0;
+    bool has_file = map->n_keys > 0 && read_file(keys, &file, nullptr) == 0;
 
     for (size_t i = 0; i < map->n_keys; i++) {
         ret_has[i] = has_file && check_key(keys, &file, map->keys[i].number,
-                                           map->keys[i].check, NULL) == 0;
+                                           map->keys[i].check, nullptr) == 0;
     }
     if (has_file) {
         key_file_clear(&file);
@@ -231,7 +231,7 @@ static int check_newer(const struct data_keys *keys,
     if (rc != 0 || used->number == file->newest) {
         return rc != 0 ? rc : -EALREADY;
     }
-    if (cluster_keys_find(map, file->newest) != NULL ||
+    if (cluster_keys_find(map, file->newest) != nullptr ||
         (map->n_extended_key > 0 && !key_version_is_extended(file->newest))) {
         errmsg_set(msg,
                    "node %" PRIu32 ": the last key in %s is %" PRIu32
@@ -251,7 +251,7 @@ static int admit(const struct data_keys *keys,
 {
     const Gabion__DataKey *used = cluster_keys_newest(map);
     struct cluster_key key = { .number = file->newest };
-    int rc = used != NULL ? check_newer(keys, file, map, used, msg) : 0;
+    int rc = used != nullptr ? check_newer(keys, file, map, used, msg) : 0;
 
     if (rc == 0) {
         rc = cipher_key_check_value(&file->keys[key.number], &key.check);
@@ -265,7 +265,7 @@ int data_keys_activate(struct data_keys *keys,
                        struct errmsg *msg)
 {
     struct key_file file;
-    int rc = keys != NULL ? read_file(keys, &file, msg) : -ENOKEY;
+    int rc = keys != nullptr ? read_file(keys, &file, msg) : -ENOKEY;
 
     if (rc != 0) {
         return rc;
@@ -338,18 +338,18 @@ int data_keys_new(uint32_t node,
                                        .context = keys };
     int rc;
 
-    if (keys == NULL) {
+    if (keys == nullptr) {
         return -ENOMEM;
     }
     keys->cluster = map->id;
     keys->node = node;
     keys->map = cluster_map_ref(map);
-    (void)pthread_mutex_init(&keys->lock, NULL);
+    (void)pthread_mutex_init(&keys->lock, nullptr);
     clock_cond_init(&keys->grown);
     rc = key_ring_new(&source, &keys->ring);
-    if (rc == 0 && path != NULL) {
+    if (rc == 0 && path != nullptr) {
         keys->path = strdup(path);
-        rc = keys->path != NULL ? 0 : -ENOMEM;
+        rc = keys->path != nullptr ? 0 : -ENOMEM;
     }
     if (rc != 0) {
         data_keys_free(keys);
@@ -363,7 +363,7 @@ int data_keys_new(uint32_t node,
 
 void data_keys_free(struct data_keys *keys)
 {
-    if (keys == NULL) {
+    if (keys == nullptr) {
         return;
     }
     key_ring_free(keys->ring);

@@ -54,7 +54,7 @@ static int load(int dir,
                 struct cluster_map **ret_map,
                 struct errmsg *msg)
 {
-    ProtobufCMessage *message = NULL;
+    ProtobufCMessage *message = nullptr;
     struct errmsg why = { "" };
     int rc = state_file_load(dir, NAME, &gabion__cluster_map__descriptor,
                              &message, &why);
@@ -62,11 +62,11 @@ static int load(int dir,
     if (rc == 0) {
         rc = cluster_map_decode((Gabion__ClusterMap *)message, ret_map, &why);
         rc = rc == -EINVAL ? -EBADMSG : rc;
-        protobuf_c_message_free_unpacked(message, NULL);
+        protobuf_c_message_free_unpacked(message, nullptr);
     }
     if (rc == 0 && (*ret_map)->id != config->map->id) {
         cluster_map_unref(*ret_map);
-        *ret_map = NULL;
+        *ret_map = nullptr;
         errmsg_set(msg, "%s/%s: belongs to another cluster", config->dir, NAME);
         return -EBADMSG;
     }
@@ -87,11 +87,11 @@ static int load(int dir,
 static int save(struct map_tracker *tracker, struct cluster_map *map)
 {
     Gabion__ClusterMap *message = cluster_map_encode(map);
-    int rc = message != NULL
+    int rc = message != nullptr
                  ? state_file_save(tracker->dir, NAME, &message->base)
                  : -ENOMEM;
 
-    gabion__cluster_map__free_unpacked(message, NULL);
+    gabion__cluster_map__free_unpacked(message, nullptr);
     if (rc != 0) {
         log_error("cannot save the cluster map, retrying version=%" PRIu64
                   " error=\"%s\"",
@@ -112,11 +112,11 @@ static struct map_wait *take_ended_locked(struct map_tracker *tracker,
                                           int64_t *ret_next_ms)
 {
     struct map_wait **place = &tracker->waits;
-    struct map_wait *ended = NULL;
+    struct map_wait *ended = nullptr;
     int64_t now_ms = clock_mono_ms();
 
     *ret_next_ms = INT64_MAX;
-    while (*place != NULL) {
+    while (*place != nullptr) {
         struct map_wait *wait = *place;
 
         if (wait->known < version || wait->deadline_ms <= now_ms ||
@@ -145,7 +145,7 @@ static int64_t end_waits(struct map_tracker *tracker, struct cluster_map *map)
     (void)pthread_mutex_lock(&tracker->lock);
     ended = take_ended_locked(tracker, map->version, &next_ms);
     (void)pthread_mutex_unlock(&tracker->lock);
-    while (ended != NULL) {
+    while (ended != nullptr) {
         struct map_wait *next = ended->next; /* done() may free it */
 
         ended->done(ended, map);
@@ -158,7 +158,7 @@ static void notify_listener(struct map_tracker *tracker,
                             struct cluster_map *map)
 {
     log_info("new cluster map version=%" PRIu64, map->version);
-    if (tracker->listener != NULL) {
+    if (tracker->listener != nullptr) {
         tracker->listener(tracker->listener_context, map);
     }
     cluster_map_unref(tracker->notified);
@@ -203,7 +203,7 @@ static int64_t follow(void *context)
 {
     struct map_tracker *tracker = context;
     struct cluster_map *known = map_tracker_get(tracker);
-    struct cluster_map *newer = NULL;
+    struct cluster_map *newer = nullptr;
     int64_t rest_ms;
 
     if (map_follow_step(&tracker->follow, known, &newer, &rest_ms) == 0) {
@@ -224,7 +224,7 @@ struct cluster_map *map_tracker_get(struct map_tracker *tracker)
 
 void map_tracker_offer(struct map_tracker *tracker, struct cluster_map *map)
 {
-    struct cluster_map *old = NULL;
+    struct cluster_map *old = nullptr;
 
     (void)pthread_mutex_lock(&tracker->lock);
     assert(map->id == tracker->map->id);
@@ -233,7 +233,7 @@ void map_tracker_offer(struct map_tracker *tracker, struct cluster_map *map)
         tracker->map = cluster_map_ref(map);
     }
     (void)pthread_mutex_unlock(&tracker->lock);
-    if (old != NULL) {
+    if (old != nullptr) {
         cluster_map_unref(old);
         worker_wake(&tracker->publisher);
     }
@@ -242,7 +242,7 @@ void map_tracker_offer(struct map_tracker *tracker, struct cluster_map *map)
 void map_tracker_wait(struct map_tracker *tracker, struct map_wait *wait)
 {
     int64_t left_ms = wait->deadline_ms - clock_mono_ms();
-    struct cluster_map *map = NULL;
+    struct cluster_map *map = nullptr;
 
     (void)pthread_mutex_lock(&tracker->lock);
     if (tracker->is_stopped || tracker->n_waits == MAP_WAITS_MAX ||
@@ -254,7 +254,7 @@ void map_tracker_wait(struct map_tracker *tracker, struct map_wait *wait)
         tracker->n_waits++;
     }
     (void)pthread_mutex_unlock(&tracker->lock);
-    if (map != NULL) {
+    if (map != nullptr) {
         wait->done(wait, map);
         cluster_map_unref(map);
     } else {
@@ -268,7 +268,7 @@ static int make_parts(struct map_tracker *tracker,
                       const struct map_tracker_config *config,
                       struct errmsg *msg)
 {
-    struct cluster_map *saved = NULL;
+    struct cluster_map *saved = nullptr;
     int rc;
 
     tracker->dir = open(config->dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -278,7 +278,7 @@ static int make_parts(struct map_tracker *tracker,
         return rc;
     }
     rc = load(tracker->dir, config, &saved, msg);
-    if (rc == 0 && saved != NULL && saved->version >= config->map->version) {
+    if (rc == 0 && saved != nullptr && saved->version >= config->map->version) {
         cluster_map_unref(tracker->map);
         tracker->map = cluster_map_ref(saved);
     }
@@ -295,7 +295,7 @@ int map_tracker_new(const struct map_tracker_config *config,
     struct map_tracker *tracker = calloc(1, sizeof *tracker);
     int rc;
 
-    if (tracker == NULL) {
+    if (tracker == nullptr) {
         return -ENOMEM;
     }
     tracker->dir = -1;
@@ -304,7 +304,7 @@ int map_tracker_new(const struct map_tracker_config *config,
                                            .self = config->node,
                                            .should_abort = is_stopping_follower,
                                            .context = tracker };
-    (void)pthread_mutex_init(&tracker->lock, NULL);
+    (void)pthread_mutex_init(&tracker->lock, nullptr);
     rc = make_parts(tracker, config, msg);
     if (rc != 0) {
         map_tracker_free(tracker);
@@ -316,7 +316,7 @@ int map_tracker_new(const struct map_tracker_config *config,
 
 void map_tracker_free(struct map_tracker *tracker)
 {
-    if (tracker == NULL) {
+    if (tracker == nullptr) {
         return;
     }
     assert(tracker->n_waits == 0);
@@ -334,7 +334,7 @@ void map_tracker_listen(struct map_tracker *tracker,
                         map_listener *listener,
                         void *context)
 {
-    assert(tracker->listener == NULL);
+    assert(tracker->listener == nullptr);
     tracker->listener = listener;
     tracker->listener_context = context;
 }

@@ -28,8 +28,8 @@ static int create(struct paths *paths, uint32_t node)
 
     (void)snprintf(paths->target, sizeof paths->target,
                    "%s/node-%" PRIu32 "-XXXXXX", paths->parent, node);
-    rc =
-        mkdtemp(paths->target) != NULL ? fd_sync_parent(paths->target) : -errno;
+    rc = mkdtemp(paths->target) != nullptr ? fd_sync_parent(paths->target)
+                                           : -errno;
     if (rc == 0) {
         rc = symlink(paths->target, paths->link) == 0
                  ? fd_sync_parent(paths->link)
@@ -72,7 +72,7 @@ static void report_unused(const struct paths *paths, uint32_t node)
     (void)snprintf(pattern, sizeof pattern, "%s/node-%" PRIu32 "-*",
                    paths->parent, node);
     /* NOLINTNEXTLINE(concurrency-mt-unsafe): only ~ expansion is unsafe */
-    if (glob(pattern, 0, NULL, &found) != 0) {
+    if (glob(pattern, 0, nullptr, &found) != 0) {
         return;
     }
     for (size_t i = 0; i < found.gl_pathc; i++) {
@@ -117,7 +117,7 @@ int meta_dir_create(const char *data,
                     struct errmsg *msg)
 {
     struct paths paths;
-    int rc = realpath(parent, paths.parent) != NULL ? 0 : -errno;
+    int rc = realpath(parent, paths.parent) != nullptr ? 0 : -errno;
 
     (void)snprintf(paths.link, sizeof paths.link, "%s", link);
     if (rc == 0) {
@@ -135,7 +135,7 @@ int meta_dir_link(const char *data,
                   struct errmsg *msg)
 {
     struct paths paths;
-    int rc = realpath(parent, paths.parent) != NULL ? 0 : -errno;
+    int rc = realpath(parent, paths.parent) != nullptr ? 0 : -errno;
 
     (void)snprintf(paths.link, sizeof paths.link, "%s/meta", data);
     if (rc == 0) {

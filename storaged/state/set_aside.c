@@ -29,5 +29,5 @@ void set_aside_list(struct set_aside *aside, uint64_t ret_sizes[SHARDS_MAX])
 
 uint64_t set_aside_total(const struct set_aside *aside)
 {
-    return aside != NULL ? aside->total : 0;
+    return aside != nullptr ? aside->total : 0;
 }

@@ -85,8 +85,8 @@ int space_init(struct space *space, int fd, uint64_t reserve)
 
     space->fd = fd;
     space->reserve = reserve;
-    space->aside = NULL;
-    (void)pthread_mutex_init(&space->lock, NULL);
+    space->aside = nullptr;
+    (void)pthread_mutex_init(&space->lock, nullptr);
     return refresh_locked(space, clock_mono_ms(), &headroom);
 }
 
@@ -103,7 +103,7 @@ int space_take(struct space *space, uint64_t size, bool makes_room)
 
     LOCK_GUARD(&space->lock);
     if (space->budget < size || now_ms - space->refreshed_ms > CACHE_MS ||
-        (space->aside != NULL && space->aside->total > 0 &&
+        (space->aside != nullptr && space->aside->total > 0 &&
          space->budget < SHARED_BUDGET_MIN + space->aside->total)) {
         rc = refresh_locked(space, now_ms, &headroom);
     }

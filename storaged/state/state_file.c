@@ -48,7 +48,7 @@ int state_file_save(int dir, const char *name, const ProtobufCMessage *message)
 
     assert(size <= STATE_FILE_SIZE_MAX);
     file = malloc(sizeof header + size);
-    if (file == NULL) {
+    if (file == nullptr) {
         return -ENOMEM;
     }
     (void)protobuf_c_message_pack(message, (uint8_t *)file + sizeof header);
@@ -71,7 +71,7 @@ static int read_file(int dir,
 {
     int fd = openat(dir, name, O_RDONLY | O_CLOEXEC);
     struct stat stat;
-    char *data = NULL;
+    char *data = nullptr;
     int rc;
 
     if (fd < 0) {
@@ -85,7 +85,7 @@ static int read_file(int dir,
     }
     if (rc == 0) {
         data = malloc((size_t)stat.st_size);
-        rc = data != NULL ? 0 : -ENOMEM;
+        rc = data != nullptr ? 0 : -ENOMEM;
     }
     if (rc == 0) {
         ssize_t n = bad_sector_pread(fd, data, (size_t)stat.st_size, 0);
@@ -126,8 +126,8 @@ static int unpack(const char *file,
         return -EBADMSG;
     }
     *ret_message =
-        protobuf_c_message_unpack(type, NULL, size, (const uint8_t *)file);
-    return *ret_message != NULL ? 0 : -EBADMSG;
+        protobuf_c_message_unpack(type, nullptr, size, (const uint8_t *)file);
+    return *ret_message != nullptr ? 0 : -EBADMSG;
 }
 
 int state_file_load(int dir,
@@ -136,11 +136,11 @@ int state_file_load(int dir,
                     ProtobufCMessage **ret_message,
                     struct errmsg *msg)
 {
-    char *file = NULL;
+    char *file = nullptr;
     size_t size = 0;
     int rc = read_file(dir, name, &file, &size);
 
-    if (file != NULL) {
+    if (file != nullptr) {
         rc = unpack(file, size, type, ret_message, msg);
         free(file);
     }

@@ -191,13 +191,13 @@ static int is_foreign(const struct dirent *entry)
 /* Whether the directory has a superblock or may get one. */
 static int check_directory(int dir, const char *path, struct errmsg *msg)
 {
-    struct dirent **foreign = NULL;
+    struct dirent **foreign = nullptr;
     int n;
 
     if (faccessat(dir, NAME, F_OK, 0) == 0) {
         return 0;
     }
-    n = scandirat(dir, ".", &foreign, is_foreign, NULL);
+    n = scandirat(dir, ".", &foreign, is_foreign, nullptr);
     if (n < 0) {
         int rc = -errno;
 
@@ -431,10 +431,10 @@ static int take_directory(const char *dir,
         return rc;
     }
     superblock = calloc(1, sizeof *superblock);
-    if (superblock == NULL) {
+    if (superblock == nullptr) {
         return -ENOMEM;
     }
-    (void)pthread_mutex_init(&superblock->mutex, NULL);
+    (void)pthread_mutex_init(&superblock->mutex, nullptr);
     superblock->lock = -1;
     superblock->dir = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (superblock->dir < 0) {
@@ -514,7 +514,7 @@ int64_t superblock_started_ns(const struct superblock *superblock)
 
 void superblock_close(struct superblock *superblock)
 {
-    if (superblock == NULL) {
+    if (superblock == nullptr) {
         return;
     }
     if (superblock->lock >= 0) {

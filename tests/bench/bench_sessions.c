@@ -77,7 +77,7 @@ static void write_file(const struct user *user, const char *name, size_t size)
                       &created),
             "create");
     require(fs_write(&user->caller, created.file, 0, content, size), "write");
-    require(fs_close(created.file, NULL, NULL), "close");
+    require(fs_close(created.file, nullptr, nullptr), "close");
 }
 
 static void read_file(const struct user *user, const char *name, size_t size)
@@ -93,7 +93,7 @@ static void read_file(const struct user *user, const char *name, size_t size)
     require(fs_read(file, 0, data, sizeof data, &length), "read");
     require(length == size && memcmp(data, content, size) == 0 ? 0 : -EIO,
             "compare");
-    require(fs_close(file, NULL, NULL), "close");
+    require(fs_close(file, nullptr, nullptr), "close");
 }
 
 /* Make a directory in the root, or look it up. */
@@ -135,7 +135,7 @@ static void work(struct user *user, const char *prefix, size_t index)
 static void connect_user(const struct client_config *config, struct user *user)
 {
     struct errmsg msg = { "" };
-    int rc = fs_connect(config, NULL, &user->caller.client, &msg);
+    int rc = fs_connect(config, nullptr, &user->caller.client, &msg);
 
     require(rc, msg.text);
 }
@@ -154,17 +154,18 @@ int main(int argc, char **argv)
     const struct client_config config = { .seeds = argv + 1,
                                           .n_seeds = 1,
                                           .subdir = "",
-                                          .identity = argc > 4 ? argv[4] : NULL,
+                                          .identity =
+                                              argc > 4 ? argv[4] : nullptr,
                                           .timeout_ms = 60000,
                                           .leases = true,
                                           .writeback_ms = 1000,
                                           .cache_size = 64u << 20,
                                           .dir_placement =
                                               DIR_PLACEMENT_SPREAD };
-    size_t n = argc == 4 || argc == 5 ? strtoul(argv[2], NULL, 10) : 0;
-    struct user *users = n > 0 ? calloc(n, sizeof *users) : NULL;
+    size_t n = argc == 4 || argc == 5 ? strtoul(argv[2], nullptr, 10) : 0;
+    struct user *users = n > 0 ? calloc(n, sizeof *users) : nullptr;
 
-    if (users == NULL) {
+    if (users == nullptr) {
         (void)fputs("usage: bench_sessions ADDRESS N_CLIENTS NAME [IDENTITY]\n",
                     stderr);
         return 2;

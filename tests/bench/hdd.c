@@ -152,9 +152,9 @@ static struct undo *take_undo(void)
 {
     struct undo *undo = spare_undos;
 
-    if (undo != NULL) {
+    if (undo != nullptr) {
         spare_undos = undo->next;
-    } else if ((undo = malloc(sizeof *undo)) == NULL) {
+    } else if ((undo = malloc(sizeof *undo)) == nullptr) {
         abort();
     }
     return undo;
@@ -181,7 +181,7 @@ static void drain(double percent)
 {
     static unsigned short seed[3];
 
-    while (undos != NULL) {
+    while (undos != nullptr) {
         struct undo *undo = undos;
 
         /* NOLINTNEXTLINE(concurrency-mt-unsafe): there is one thread */
@@ -219,19 +219,19 @@ static void reply(void)
         drain(100);
         fuse_reply_err(current.fuse, 0);
     }
-    current.fuse = NULL;
+    current.fuse = nullptr;
 }
 
 /* Send the replies that are due. Returns the time until the next one. */
 static double run_head(void)
 {
-    while (current.fuse != NULL || n_queued > 0) {
+    while (current.fuse != nullptr || n_queued > 0) {
         double left_ms = MAX(free_at_ms, hung_until_ms) - now_ms();
 
         if (left_ms > 0) {
             return MIN(left_ms, 999);
         }
-        if (current.fuse == NULL) {
+        if (current.fuse == nullptr) {
             take_next();
             charge();
             continue;
@@ -398,14 +398,14 @@ int main(int argc, char **argv)
                                                   .fsync = on_fsync };
     struct fuse_args args = FUSE_ARGS_INIT(1, argv);
     struct fuse_session *session =
-        fuse_session_new(&args, &ops, sizeof ops, NULL);
+        fuse_session_new(&args, &ops, sizeof ops, nullptr);
     struct fuse_buf buf = { 0 };
 
-    disk_size = argc == 3 ? strtoll(argv[2], NULL, 10) : 0;
-    platter = mmap(NULL, (size_t)disk_size, PROT_READ | PROT_WRITE,
+    disk_size = argc == 3 ? strtoll(argv[2], nullptr, 10) : 0;
+    platter = mmap(nullptr, (size_t)disk_size, PROT_READ | PROT_WRITE,
                    MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
     sectors = calloc((size_t)disk_size / SECTOR + 1, sizeof *sectors);
-    if (platter == MAP_FAILED || sectors == NULL || session == NULL ||
+    if (platter == MAP_FAILED || sectors == nullptr || session == nullptr ||
         fuse_session_mount(session, argv[1]) != 0 ||
         fuse_set_signal_handlers(session) != 0 || fuse_daemonize(0) != 0) {
         (void)fprintf(stderr, "usage: hdd MOUNT-POINT BYTES\n");
@@ -415,7 +415,7 @@ int main(int argc, char **argv)
         struct pollfd input = { fuse_session_fd(session), POLLIN, 0 };
         struct timespec wait = { 0, (long)(run_head() * 1e6) };
 
-        if (ppoll(&input, 1, &wait, NULL) > 0 &&
+        if (ppoll(&input, 1, &wait, nullptr) > 0 &&
             fuse_session_receive_buf(session, &buf) > 0) {
             fuse_session_process_buf(session, &buf);
         }

@@ -62,7 +62,7 @@ static void *allocate(size_t size)
 {
     void *memory = malloc(size);
 
-    require(memory != NULL, "allocate memory");
+    require(memory != nullptr, "allocate memory");
     return memory;
 }
 
@@ -72,7 +72,7 @@ static SSL *link_new(int fd, bool reads_ahead)
 {
     SSL *link = SSL_new(tls);
 
-    require(fd >= 0 && link != NULL, "open a connection");
+    require(fd >= 0 && link != nullptr, "open a connection");
     (void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &(int){ 1 }, sizeof(int));
     SSL_set_fd(link, fd);
     SSL_set_read_ahead(link, reads_ahead);
@@ -128,7 +128,7 @@ static void *serve_link(void *link)
     (void)close(SSL_get_fd(link));
     SSL_free(link);
     free(bytes);
-    return NULL;
+    return nullptr;
 }
 
 /* The log is filled in advance, so that a sync changes no metadata. Writing it
@@ -154,10 +154,10 @@ static _Noreturn void run_server(const char *path, int server, int listener)
     require(file_fd >= 0, "open the file");
     create_log(path, server);
     for (;;) {
-        SSL *link = link_new(accept(listener, NULL, NULL), true);
+        SSL *link = link_new(accept(listener, nullptr, nullptr), true);
         pthread_t thread;
 
-        require(pthread_create(&thread, NULL, serve_link, link) == 0,
+        require(pthread_create(&thread, nullptr, serve_link, link) == 0,
                 "start a thread");
     }
 }
@@ -202,7 +202,7 @@ static struct {
  * poll() would miss a reply that OpenSSL has buffered. */
 static SSL *link_to(SSL **links, int server)
 {
-    if (links[server] == NULL) {
+    if (links[server] == nullptr) {
         int fd = socket(AF_INET, SOCK_STREAM, 0);
 
         require(connect(fd, (struct sockaddr *)&addresses[server],
@@ -236,7 +236,7 @@ static void op_read(fuse_req_t req,
     (void)ino;
     (void)info;
     require(size <= TRANSFER_MAX, "serve so large a read");
-    if (read_buffer == NULL) {
+    if (read_buffer == nullptr) {
         read_buffer = allocate(TRANSFER_MAX);
     }
     for (off_t at = offset; at < end; at += part_size(at, end)) {
@@ -341,7 +341,7 @@ static void op_getattr(fuse_req_t req,
 static void set_up_tls(const char *path)
 {
     tls = SSL_CTX_new(TLS_method());
-    require(tls != NULL, "set up TLS");
+    require(tls != nullptr, "set up TLS");
     SSL_CTX_set_ciphersuites(tls, "TLS_AES_128_GCM_SHA256");
     SSL_CTX_set_num_tickets(tls, 0);
     SSL_CTX_set_default_read_buffer_len(tls, BLOCK);
@@ -373,9 +373,9 @@ int main(int argc, char **argv)
     for (int i = 0; i < N_SERVERS; i++) {
         start_server(argv[1], i);
     }
-    session = fuse_session_new(&args, &ops, sizeof ops, NULL);
+    session = fuse_session_new(&args, &ops, sizeof ops, nullptr);
     config = fuse_loop_cfg_create();
-    require(session != NULL && config != NULL &&
+    require(session != nullptr && config != nullptr &&
                 fuse_session_mount(session, argv[2]) == 0,
             "mount");
     fuse_loop_cfg_set_max_threads(config, N_FUSE_THREADS);

@@ -15,7 +15,8 @@ int main(int argc, char **argv)
     struct meta_sql sql = { 0 };
     int rc = -1;
 
-    if (argc == 3 && meta_sql_open(argv[1], NULL, CACHE_KIB, &sql, &msg) == 0) {
+    if (argc == 3 &&
+        meta_sql_open(argv[1], nullptr, CACHE_KIB, &sql, &msg) == 0) {
         rc = meta_sql_exec(&sql, argv[2]);
     } else {
         (void)fprintf(stderr, "%s\n", msg.text);

@@ -26,7 +26,7 @@ static bool run_round(void)
                                  .origin = fuzz_number(),
                                  .created_ms = (int64_t)fuzz_number() };
     uint8_t copy[4096];
-    char *text = NULL;
+    char *text = nullptr;
     size_t size;
     bool is_right;
     int rc = 0;
@@ -78,7 +78,7 @@ static bool replay_document(const struct fuzz_input *input)
 static const struct fuzz_corpus corpora[] = {
     { "archive/*.manifest", replay_manifest },
     { "xml/*", replay_document },
-    { NULL, NULL },
+    { nullptr, nullptr },
 };
 
 int main(int argc, char **argv)

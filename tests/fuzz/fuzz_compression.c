@@ -30,7 +30,7 @@ static uint8_t *fetch(const struct stripe *stripe, struct block_range range)
     uint8_t *bytes = calloc(range.length, 1);
 
     for (uint32_t i = 0;
-         bytes != NULL && i < range.length && range.start + i < stripe->size;
+         bytes != nullptr && i < range.length && range.start + i < stripe->size;
          i++) {
         bytes[i] = stripe->stored[range.start + i];
     }
@@ -48,8 +48,9 @@ static int decode(const struct stripe *stripe,
     };
     struct block_range range = { 0, compression_head_size(stripe->length) };
     uint8_t *bytes = fetch(stripe, range);
-    int rc = bytes != NULL ? compression_parse_table(bytes, stripe->k, &table)
-                           : -ENOMEM;
+    int rc = bytes != nullptr
+                 ? compression_parse_table(bytes, stripe->k, &table)
+                 : -ENOMEM;
 
     free(bytes);
     if (rc != 0) {
@@ -61,7 +62,7 @@ static int decode(const struct stripe *stripe,
         return -ERANGE;
     }
     bytes = fetch(stripe, range);
-    rc = bytes != NULL
+    rc = bytes != nullptr
              ? compression_decode(&pool, &table, wanted, bytes, target)
              : -ENOMEM;
     free(bytes);
@@ -77,10 +78,10 @@ static bool check(const struct stripe *stripe, const uint8_t *data)
                                              ? rest
                                              : 1 + (uint32_t)fuzz_below(rest) };
     uint8_t *target = malloc(wanted.length);
-    int rc = target != NULL ? decode(stripe, wanted, target) : -ENOMEM;
-    bool is_right = data != NULL ? rc == 0 && memcmp(target, data + start,
-                                                     wanted.length) == 0
-                                 : rc == 0 || rc == -EBADMSG;
+    int rc = target != nullptr ? decode(stripe, wanted, target) : -ENOMEM;
+    bool is_right = data != nullptr ? rc == 0 && memcmp(target, data + start,
+                                                        wanted.length) == 0
+                                    : rc == 0 || rc == -EBADMSG;
 
     free(target);
     return is_right || fuzz_fail("%u bytes at %u of %u: wrong result %d",
@@ -129,7 +130,7 @@ static bool run_round(void)
     for (unsigned i = 0; i < 4 && is_right && stripe.size > 0; i++) {
         stripe.size = (uint32_t)fuzz_mutate(stored, stripe.size, sizeof stored,
                                             fuzz_one_in(2) ? 40 : 0);
-        is_right = check(&stripe, NULL);
+        is_right = check(&stripe, nullptr);
     }
     return is_right;
 }
@@ -143,12 +144,12 @@ static bool replay(const struct fuzz_input *input)
     for (uint32_t i = 0; i < CORPUS_LENGTH; i++) {
         data[i] = (uint8_t)(i % 251);
     }
-    return check(&stripe, input->is_sound ? data : NULL);
+    return check(&stripe, input->is_sound ? data : nullptr);
 }
 
 static const struct fuzz_corpus corpora[] = {
     { "compression/*", replay },
-    { NULL, NULL },
+    { nullptr, nullptr },
 };
 
 int main(int argc, char **argv)

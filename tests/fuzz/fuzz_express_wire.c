@@ -61,7 +61,7 @@ static size_t make_frames(uint8_t *ret_data)
         grpc_slice slice = grpc_slice_from_copied_buffer(
             bytes, fuzz_below(fuzz_one_in(4) ? sizeof bytes : 40));
         const struct express_frame frame = {
-            GRPC_STATUS_OK, fuzz_one_in(2) ? "/a/method" : NULL,
+            GRPC_STATUS_OK, fuzz_one_in(2) ? "/a/method" : nullptr,
             grpc_raw_byte_buffer_create(&slice, 1)
         };
 
@@ -154,7 +154,7 @@ static bool replay_frames(const struct fuzz_input *input)
 
 static const struct fuzz_corpus corpora[] = {
     { "express_wire/*", replay_frames },
-    { NULL, NULL },
+    { nullptr, nullptr },
 };
 
 int main(int argc, char **argv)

@@ -59,7 +59,7 @@ static bool check(const void *body, size_t size, bool is_sound)
     struct manifest manifest;
     bool is_right = !is_sound;
 
-    if (root != NULL && manifest_parse(&request, root, &manifest) == S3_OK &&
+    if (root != nullptr && manifest_parse(&request, root, &manifest) == S3_OK &&
         manifest_select(&request, &manifest, &list) == S3_OK) {
         is_right = is_selection_right(&manifest, &list);
     }
@@ -109,7 +109,7 @@ static bool replay(const struct fuzz_input *input)
 
 static const struct fuzz_corpus corpora[] = {
     { "manifest/*", replay },
-    { NULL, NULL },
+    { nullptr, nullptr },
 };
 
 int main(int argc, char **argv)

@@ -49,12 +49,12 @@ static bool check_evaluation(const struct bucket_policy *policy)
                            .key = "ann/a" };
     enum policy_effect final, preliminary;
 
-    request.user = fuzz_one_in(2) ? &ann : NULL;
+    request.user = fuzz_one_in(2) ? &ann : nullptr;
     final = bucket_policy_find(policy, &query,
-                               &(const struct policy_statement *){ NULL });
+                               &(const struct policy_statement *){ nullptr });
     query.is_preliminary = true;
     preliminary = bucket_policy_find(
-        policy, &query, &(const struct policy_statement *){ NULL });
+        policy, &query, &(const struct policy_statement *){ nullptr });
     if (final == POLICY_ALLOW && preliminary != POLICY_ALLOW) {
         return fuzz_fail("only the final query is allowed");
     }
@@ -62,9 +62,9 @@ static bool check_evaluation(const struct bucket_policy *policy)
         return fuzz_fail("only the preliminary query is denied");
     }
     /* The peer's address is ::, which few networks contain. */
-    if (final == POLICY_ALLOW && request.user == NULL &&
+    if (final == POLICY_ALLOW && request.user == nullptr &&
         !bucket_policy_is_public(policy) &&
-        strstr(policy->text, "IpAddress") == NULL) {
+        strstr(policy->text, "IpAddress") == nullptr) {
         return fuzz_fail("allows anonymous users, but is not public");
     }
     return true;
@@ -77,7 +77,7 @@ static bool check_policy(const struct fuzz_input *input)
 
     begin();
     policy = bucket_policy_parse(&arena, input->text, "b", &msg);
-    if (policy == NULL) {
+    if (policy == nullptr) {
         return end(input, false, msg.text[0] != '\0' || fuzz_fail("no reason"));
     }
     return end(input, true, check_evaluation(policy));
@@ -88,9 +88,9 @@ static bool check_grants(const struct grants *grants)
     for (size_t i = 0; i < grants->n_items; i++) {
         const struct grant *grant = &grants->items[i];
 
-        if (grants_permission_name(grant->permission) == NULL ||
-            (grant->name == NULL) ==
-                (grants_group_uri(grant->grantee) == NULL)) {
+        if (grants_permission_name(grant->permission) == nullptr ||
+            (grant->name == nullptr) ==
+                (grants_group_uri(grant->grantee) == nullptr)) {
             return fuzz_fail("grant %zu is incomplete", i);
         }
     }
@@ -135,11 +135,11 @@ static bool check_stored_cors(const struct xml_node *root)
 
     cors_write(root, &arena, &xml);
     stored = xml_parse(&arena, xml.text.data, xml.text.size, CORS_ROOT);
-    if (cors_check(stored, NULL) != S3_OK) {
+    if (cors_check(stored, nullptr) != S3_OK) {
         return fuzz_fail("the stored form is invalid: %s", xml.text.data);
     }
-    return (cors_find_rule(root, &wanted, &origin) == NULL) ==
-               (cors_find_rule(stored, &wanted, &origin) == NULL) ||
+    return (cors_find_rule(root, &wanted, &origin) == nullptr) ==
+               (cors_find_rule(stored, &wanted, &origin) == nullptr) ||
            fuzz_fail("the stored form differs: %s", xml.text.data);
 }
 
@@ -177,7 +177,7 @@ static const char *pick(const char *const *words)
 {
     size_t n = 0;
 
-    while (words[n] != NULL) {
+    while (words[n] != nullptr) {
         n++;
     }
     return words[fuzz_below(n)];
@@ -193,14 +193,12 @@ static bool run_round(void)
                                              "NotIpAddress",
                                              "Bool",
                                              "Null",
-                                             NULL };
-    static const char *const keys[] = { "aws:username",
-                                        "aws:SourceIp",
-                                        "aws:CurrentTime",
-                                        "s3:prefix",
-                                        "s3:ExistingObjectTag/a",
-                                        "s3:RequestObjectTagKeys",
-                                        NULL };
+                                             nullptr };
+    static const char *const keys[] = {
+        "aws:username", "aws:SourceIp",           "aws:CurrentTime",
+        "s3:prefix",    "s3:ExistingObjectTag/a", "s3:RequestObjectTagKeys",
+        nullptr
+    };
     static const char *const values[] = { "ann",
                                           "a*${aws:username}",
                                           "true",
@@ -208,13 +206,13 @@ static bool run_round(void)
                                           "2020-02-29",
                                           "10.0.0.0/8",
                                           "::ffff:1.2.3.4/128",
-                                          NULL };
+                                          nullptr };
     struct fuzz_input input = { 0 };
     char value[64];
 
     snprintf(value, sizeof(value), "%s", pick(values));
     for (size_t i = fuzz_below(3); i > 0; i--) {
-        fuzz_mutate_text(value, sizeof(value), NULL, 0);
+        fuzz_mutate_text(value, sizeof(value), nullptr, 0);
     }
     input.text = arena_printf(
         &arena,
@@ -230,7 +228,7 @@ static const struct fuzz_corpus corpora[] = {
     { "s3_access/acl-*", check_acl },
     { "s3_access/grant-*", check_grant_header },
     { "s3_access/cors-*", check_cors },
-    { NULL, NULL },
+    { nullptr, nullptr },
 };
 
 int main(int argc, char **argv)

@@ -160,7 +160,7 @@ static bool replay(const struct fuzz_input *input)
 
 static const struct fuzz_corpus corpora[] = {
     { "s3_body/*", replay },
-    { NULL, NULL },
+    { nullptr, nullptr },
 };
 
 int main(int argc, char **argv)

@@ -90,14 +90,14 @@ static bool names_file(const struct s3_section *section)
 {
     static const char *const keys[] = { "document", "policy", "lifecycle",
                                         "cors",     "tags",   "secret_key_file",
-                                        NULL };
+                                        nullptr };
 
-    for (const struct s3_value *value = section->values; value != NULL;
+    for (const struct s3_value *value = section->values; value != nullptr;
          value = value->next) {
         if (text_is_among(value->key, keys) &&
             (strcmp(value->key, "secret_key_file") == 0 ||
              !document_is_inline(value->text)) &&
-            strchr(value->text, '/') != NULL) {
+            strchr(value->text, '/') != nullptr) {
             return true;
         }
     }
@@ -124,12 +124,12 @@ static bool check_text(const void *data, size_t size, bool is_sound)
     int rc = s3_file_read(&file);
     bool is_closed = true;
 
-    for (const struct s3_section *section = file.sections; section != NULL;
+    for (const struct s3_section *section = file.sections; section != nullptr;
          section = section->next) {
         is_closed = is_closed && !names_file(section);
     }
     for (const struct s3_section *section = file.sections;
-         section != NULL && is_closed && rc == 0; section = section->next) {
+         section != nullptr && is_closed && rc == 0; section = section->next) {
         rc = check_section(&file, section);
     }
     arena_close(&file.arena);
@@ -197,7 +197,7 @@ static bool run_round(void)
 {
     bool is_ok = true;
 
-    if (sample != NULL) {
+    if (sample != nullptr) {
         json_t *files = document_keep(&arena, json_copy(sample));
 
         mutate_member(files);
@@ -210,7 +210,7 @@ static bool run_round(void)
 static const struct fuzz_corpus corpora[] = {
     { "s3_file/*.conf", check_file },
     { "s3_file/*.zip", check_export },
-    { NULL, NULL },
+    { nullptr, nullptr },
 };
 
 int main(int argc, char **argv)

@@ -35,7 +35,7 @@ static bool end(const struct fuzz_input *input,
                 const char *reason,
                 bool is_ok)
 {
-    bool has_reason = reason != NULL && reason[0] != '\0';
+    bool has_reason = reason != nullptr && reason[0] != '\0';
 
     arena_close(&arena);
     if (!is_accepted && (input->is_sound || !has_reason)) {
@@ -53,10 +53,11 @@ static bool check_compact(const struct fuzz_input *input, compact_cb *compact)
 {
     struct errmsg msg = { "" };
     const char *once = compact(&arena, input->text, &msg);
-    const char *twice = once != NULL ? compact(&arena, once, &msg) : NULL;
+    const char *twice = once != nullptr ? compact(&arena, once, &msg) : nullptr;
 
-    return end(input, once != NULL, msg.text,
-               once == NULL || (twice != NULL && strcmp(once, twice) == 0) ||
+    return end(input, once != nullptr, msg.text,
+               once == nullptr ||
+                   (twice != nullptr && strcmp(once, twice) == 0) ||
                    fuzz_fail("the stored form differs: %s", once));
 }
 
@@ -73,11 +74,12 @@ static bool check_keys(const struct fuzz_input *input)
         "eyJhbGciOiJQUzI1NiJ9.eyJpc3MiOiJhIiwiZXhwIjoxfQ.AQAB",
         "eyJhbGciOiJFUzI1NiJ9.eyJpc3MiOiJhIiwiZXhwIjoxfQ.AQAB",
     };
-    const char *keys = web_token_compact_keys(&arena, input->text, NULL);
+    const char *keys = web_token_compact_keys(&arena, input->text, nullptr);
     struct web_token *token =
-        web_token_parse(&arena, tokens[fuzz_below(3)], NULL);
+        web_token_parse(&arena, tokens[fuzz_below(3)], nullptr);
 
-    if (token == NULL || (keys != NULL && web_token_verify(token, keys))) {
+    if (token == nullptr ||
+        (keys != nullptr && web_token_verify(token, keys))) {
         arena_close(&arena);
         return fuzz_fail("a made-up token is not parsed, or is verified");
     }
@@ -88,8 +90,9 @@ static bool check_token(const struct fuzz_input *input)
 {
     struct errmsg msg = { "no key has signed it" };
     struct web_token *token = web_token_parse(&arena, input->text, &msg);
-    bool is_signed = token != NULL && web_token_verify(token, issuer_keys);
-    bool is_original = token != NULL && web_token_check_time(token, 1) == 0 &&
+    bool is_signed = token != nullptr && web_token_verify(token, issuer_keys);
+    bool is_original = token != nullptr &&
+                       web_token_check_time(token, 1) == 0 &&
                        web_token_has(token, "sub", SUBJECT, false) &&
                        web_token_has(token, "aud", "gabi*", true);
 
@@ -133,9 +136,9 @@ static bool run_round(void)
         (void)snprintf(id, sizeof id, "%s", key.id);
         (void)snprintf(token, sizeof token, "%s", key.token);
         if (fuzz_one_in(4)) {
-            fuzz_mutate_text(id, sizeof id, NULL, 0);
+            fuzz_mutate_text(id, sizeof id, nullptr, 0);
         } else if (!fuzz_one_in(4)) {
-            fuzz_mutate_text(token, sizeof token, NULL, 0);
+            fuzz_mutate_text(token, sizeof token, nullptr, 0);
         }
         is_same = strcmp(id, key.id) == 0 && strcmp(token, key.token) == 0;
         is_open = temporary_key_open(&arena, &master,
@@ -154,7 +157,7 @@ static const struct fuzz_corpus corpora[] = {
     { "s3_identity/keys-*", check_keys },
     { "s3_identity/token-*", check_token },
     { "s3_identity/form-*", check_form },
-    { NULL, NULL },
+    { nullptr, nullptr },
 };
 
 int main(int argc, char **argv)

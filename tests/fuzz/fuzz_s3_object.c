@@ -46,13 +46,13 @@ static bool check_key(const char *key)
 {
     char path[S3_KEY_SIZE_MAX + 3];
 
-    if (key_defect(key) != NULL) {
+    if (key_defect(key) != nullptr) {
         return true;
     }
     (void)snprintf(path, sizeof(path), "/%s%s", key,
                    key_is_folder(key) ? "" : "/");
-    return (strstr(path, "//") == NULL && strstr(path, "/./") == NULL &&
-            strstr(path, "/../") == NULL &&
+    return (strstr(path, "//") == nullptr && strstr(path, "/./") == nullptr &&
+            strstr(path, "/../") == nullptr &&
             strstr(path, "/.gabion-s3/") != path) ||
            fuzz_fail("accepted the key %s", key);
 }
@@ -72,7 +72,7 @@ static bool check_history_name(const char *key, const char *other_key)
     uint64_t decoded_position;
 
     if (history_name_parse(key, decoded, &decoded_position) &&
-        strchr(key, '/') != NULL) {
+        strchr(key, '/') != nullptr) {
         return fuzz_fail("accepted the code %s", key);
     }
     history_name_code(key, position, code);
@@ -118,18 +118,18 @@ static bool check_headers(struct arena *arena, const char *text)
         return fuzz_fail("too many tags in %s", text);
     }
     if (address_parse_source(arena, text, &source) &&
-        (strchr(source.bucket_name, '/') != NULL || source.key[0] == '\0')) {
+        (strchr(source.bucket_name, '/') != nullptr || source.key[0] == '\0')) {
         return fuzz_fail("accepted the source %s", text);
     }
     if (condition_lists_etag(text, "\"z\"", true) &&
-        strpbrk(text, "z*") == NULL) {
+        strpbrk(text, "z*") == nullptr) {
         return fuzz_fail("%s matches any ETag", text);
     }
     if (metadata_parse_headers(&request, record) != S3_OK) {
         return true;
     }
     for (size_t i = 0; i < record->n_headers; i++) {
-        if (strpbrk(record->headers[i]->name, ": \r\n") != NULL) {
+        if (strpbrk(record->headers[i]->name, ": \r\n") != nullptr) {
             return fuzz_fail("stored the header %s", record->headers[i]->name);
         }
     }
@@ -172,7 +172,7 @@ static bool replay_annotation(const struct fuzz_input *input)
     int rc = annotation_decode(&arena, info.annotation, &annotation);
     bool is_ok = rc == 0 || !input->is_sound;
 
-    if (rc == 0 && annotation->object != NULL) {
+    if (rc == 0 && annotation->object != nullptr) {
         const Gabion__S3__Content *content = annotation->object->content;
 
         is_ok = content_get_part(content, content->n_parts, &part) ==
@@ -197,7 +197,7 @@ static bool run_round(void)
 static const struct fuzz_corpus corpora[] = {
     { "s3_object/annotation-*", replay_annotation },
     { "s3_object/text-*", replay_text },
-    { NULL, NULL },
+    { nullptr, nullptr },
 };
 
 int main(int argc, char **argv)

@@ -53,13 +53,13 @@ static void split_head(struct http_request *http, char *text)
     char *line = strsep(&text, "\n");
 
     http->method = strsep(&line, " ");
-    head_set_target(http, line != NULL ? line : "");
+    head_set_target(http, line != nullptr ? line : "");
     http->headers = headers;
     while (http->n_headers < HEADERS_MAX &&
-           (line = strsep(&text, "\n")) != NULL) {
+           (line = strsep(&text, "\n")) != nullptr) {
         const char *name = strsep(&line, ":");
 
-        if (line != NULL) {
+        if (line != nullptr) {
             headers[http->n_headers++] =
                 head_make_header(http->arena, name, line);
         }
@@ -89,7 +89,8 @@ static bool check_key(struct arena *arena, const char *key)
     const char *decoded = url_decode(arena, encoded, strlen(encoded));
 
     return key[0] != '\0' && strlen(key) <= S3_KEY_SIZE_MAX &&
-           utf8_is_valid(key) && decoded != NULL && strcmp(decoded, key) == 0;
+           utf8_is_valid(key) && decoded != nullptr &&
+           strcmp(decoded, key) == 0;
 }
 
 static bool check_routed(const struct s3_request *request)
@@ -98,16 +99,17 @@ static bool check_routed(const struct s3_request *request)
     bool is_on_object = request->operation >= S3_OP_PUT_OBJECT;
 
     if (request->operation == S3_OP_UNKNOWN ||
-        (bucket == NULL) != (request->operation == S3_OP_LIST_BUCKETS) ||
+        (bucket == nullptr) != (request->operation == S3_OP_LIST_BUCKETS) ||
         (request->operation != S3_OP_PREFLIGHT &&
-         is_on_object != (request->key != NULL))) {
+         is_on_object != (request->key != nullptr))) {
         return fuzz_fail("%s does not fit the address",
                          s3_operation_name(request->operation));
     }
-    if (bucket != NULL && (bucket[0] == '\0' || strchr(bucket, '/') != NULL)) {
+    if (bucket != nullptr &&
+        (bucket[0] == '\0' || strchr(bucket, '/') != nullptr)) {
         return fuzz_fail("bucket '%s'", bucket);
     }
-    if (request->key != NULL && !check_key(request->arena, request->key)) {
+    if (request->key != nullptr && !check_key(request->arena, request->key)) {
         return fuzz_fail("key '%s'", request->key);
     }
     for (size_t i = 0; i < request->n_headers; i++) {
@@ -125,7 +127,7 @@ static bool check_routed(const struct s3_request *request)
 static bool check_client(struct s3_request *request)
 {
     static const struct sockaddr_in6 peer = { .sin6_family = AF_INET6 };
-    static const char *const proxies[] = { "::", "10.0.0.0/8", NULL };
+    static const char *const proxies[] = { "::", "10.0.0.0/8", nullptr };
     struct network client;
 
     request->http->peer = (const struct sockaddr *)&peer;
@@ -178,7 +180,7 @@ static bool replay(const struct fuzz_input *input)
 
 static const struct fuzz_corpus corpora[] = {
     { "s3_request/*", replay },
-    { NULL, NULL },
+    { nullptr, nullptr },
 };
 
 int main(int argc, char **argv)

@@ -13,7 +13,7 @@ static bool is_what_was_signed(const struct auth_outcome *outcome)
 {
     const struct s3_request *request = outcome->request;
 
-    return request->key != NULL && strcmp(request->key, "key") == 0 &&
+    return request->key != nullptr && strcmp(request->key, "key") == 0 &&
            strcmp(request->bucket_name, "bucket") == 0 &&
            (request->operation == S3_OP_GET_OBJECT ||
             (request->operation == S3_OP_PUT_OBJECT &&
@@ -25,7 +25,7 @@ static bool check(const char *bytes, size_t size, bool is_sound)
     struct auth_trial trial = { .bytes = size > 0 ? bytes : "", .size = size };
     struct arena arena = { 0 };
     struct auth_outcome outcome = auth_fixture_run(&arena, trial);
-    bool is_user = outcome.error == S3_OK && outcome.request->user != NULL;
+    bool is_user = outcome.error == S3_OK && outcome.request->user != nullptr;
     bool is_ok = is_user ? is_what_was_signed(&outcome) : !is_sound;
 
     arena_close(&arena);
@@ -70,7 +70,7 @@ static bool replay(const struct fuzz_input *input)
 
 static const struct fuzz_corpus corpora[] = {
     { "s3_signature/*", replay },
-    { NULL, NULL },
+    { nullptr, nullptr },
 };
 
 int main(int argc, char **argv)

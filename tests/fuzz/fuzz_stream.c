@@ -23,11 +23,11 @@ static bool is_inside(const struct stream_plan *plan,
                       const struct stream_name *name,
                       enum stream_side side)
 {
-    for (size_t n = 0; name != NULL && n <= STREAM_DEPTH_MAX; n++) {
+    for (size_t n = 0; name != nullptr && n <= STREAM_DEPTH_MAX; n++) {
         const char *text = name->text[side];
         uint32_t parent = name->parent[side];
 
-        if (strstr("..", text) != NULL || strchr(text, '/') != NULL ||
+        if (strstr("..", text) != nullptr || strchr(text, '/') != nullptr ||
             parent >= plan->n_nodes || !S_ISDIR(plan->nodes[parent].type)) {
             return false;
         }
@@ -49,7 +49,7 @@ static int read_all(struct stream_reader *reader)
 
     for (size_t i = 0; rc == 0 && i < plan->n_names; i++) {
         for (enum stream_side side = 0; side < STREAM_SIDES; side++) {
-            if (plan->names[i].text[side] != NULL &&
+            if (plan->names[i].text[side] != nullptr &&
                 !is_inside(plan, &plan->names[i], side)) {
                 return -ERANGE;
             }
@@ -76,10 +76,10 @@ static int read_all(struct stream_reader *reader)
 
 static bool check(bool is_sound)
 {
-    struct stream_reader *reader = NULL;
+    struct stream_reader *reader = nullptr;
     struct errmsg msg = { "" };
-    int rc =
-        stream_reader_new(stream_memory_source(&memory), NULL, &reader, &msg);
+    int rc = stream_reader_new(stream_memory_source(&memory), nullptr, &reader,
+                               &msg);
 
     if (rc == 0) {
         rc = stream_reader_header(reader)->is_encrypted
@@ -138,7 +138,7 @@ static bool run_round(void)
         struct stream_example example = { 0 };
 
         stream_example_init(&example);
-        stream_example_write(&example, NULL, &sound);
+        stream_example_write(&example, nullptr, &sound);
         stream_plan_close(&example.plan);
     }
     victim =
@@ -161,7 +161,7 @@ static bool replay(const struct fuzz_input *input)
 
 static const struct fuzz_corpus corpora[] = {
     { "stream/*", replay },
-    { NULL, NULL },
+    { nullptr, nullptr },
 };
 
 int main(int argc, char **argv)

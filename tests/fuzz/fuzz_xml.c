@@ -36,14 +36,14 @@ static bool survives_writing(struct arena *arena, const char *text)
     xml_add_text(&xml, text);
     xml_end(&xml);
     copy = xml_parse(arena, xml.text.data, xml.text.size, "Copy");
-    return copy != NULL && strcmp(copy->text, text) == 0;
+    return copy != nullptr && strcmp(copy->text, text) == 0;
 }
 
 static bool check_tree(struct arena *arena,
                        const struct xml_node *node,
                        unsigned depth)
 {
-    for (; node != NULL; node = node->next) {
+    for (; node != nullptr; node = node->next) {
         if (depth > XML_DEPTH_MAX) {
             return fuzz_fail("the tree is too deep");
         }
@@ -61,8 +61,8 @@ static bool check(const void *data, size_t size, bool is_sound)
 {
     struct arena arena = { 0 };
     const struct xml_node *root = xml_parse(&arena, data, size, "Delete");
-    bool is_ok = root != NULL ? check_tree(&arena, root, 1)
-                              : !is_sound || fuzz_fail("sound, but refused");
+    bool is_ok = root != nullptr ? check_tree(&arena, root, 1)
+                                 : !is_sound || fuzz_fail("sound, but refused");
 
     arena_close(&arena);
     return is_ok;
@@ -87,7 +87,7 @@ static bool replay(const struct fuzz_input *input)
 
 static const struct fuzz_corpus corpora[] = {
     { "xml/*", replay },
-    { NULL, NULL },
+    { nullptr, nullptr },
 };
 
 int main(int argc, char **argv)

@@ -27,7 +27,7 @@ void archive_fixture_setup(void)
 
     (void)snprintf(folder, sizeof folder, "/tmp/gabion-archive.XXXXXX");
     previous_folder = open(".", O_PATH);
-    ck_assert(mkdtemp(folder) != NULL && chdir(folder) == 0);
+    ck_assert(mkdtemp(folder) != nullptr && chdir(folder) == 0);
     ck_assert_int_eq(store_connect(&config, &store, &msg), 0);
     archive_fixture_reload();
 }
@@ -54,14 +54,14 @@ static void add_node(const struct sample_node *sample,
                      struct stream_frame *frame)
 {
     bool is_root = plan->n_nodes == 0;
-    size_t size = S_ISREG(sample->type) && sample->text != NULL
+    size_t size = S_ISREG(sample->type) && sample->text != nullptr
                       ? strlen(sample->text)
                       : 0;
     const struct stream_node node = {
         .type = sample->type,
-        .target = S_ISLNK(sample->type) ? sample->text : NULL,
-        .is_new = !is_root && sample->base == NULL,
-        .has_contents = is_root || sample->goal != NULL
+        .target = S_ISLNK(sample->type) ? sample->text : nullptr,
+        .is_new = !is_root && sample->base == nullptr,
+        .has_contents = is_root || sample->goal != nullptr
     };
     const struct stream_name name = { .text = { sample->base, sample->goal },
                                       .parent = { sample->parent,
@@ -104,7 +104,7 @@ static int write_stream(struct stream_sink sink,
         add_node(nodes, &plan, &frame);
     }
     end.node = (uint32_t)plan.n_nodes;
-    ck_assert_int_eq(stream_writer_new(sink, NULL, &writer, &msg), 0);
+    ck_assert_int_eq(stream_writer_new(sink, nullptr, &writer, &msg), 0);
     rc = stream_writer_header(writer, header);
     rc = rc != 0 ? rc : stream_writer_plan(writer, &plan);
     rc = rc != 0 ? rc : stream_writer_put(writer, &frame, &end);
@@ -130,7 +130,8 @@ int archive_fixture_add(bool is_full, const struct sample_node *nodes)
     }
     header.origin = backup.manifest.origin = backup.manifest.id.number;
     if (!is_full) {
-        ck_assert_int_eq(archive_find(&archive, NULL, &backup.base, &msg), 0);
+        ck_assert_int_eq(archive_find(&archive, nullptr, &backup.base, &msg),
+                         0);
         backup.manifest.base = backup.base->manifest.id;
         header.base_origin = backup.base->manifest.origin;
         header.base_name[0] = 's';

@@ -95,7 +95,7 @@ static void add_header(struct exchange *exchange, char *line)
 {
     char *name = strsep(&line, ":");
 
-    if (line == NULL || exchange->http.n_headers == HEADERS_MAX) {
+    if (line == nullptr || exchange->http.n_headers == HEADERS_MAX) {
         return;
     }
     for (char *c = name; *c != '\0'; c++) {
@@ -112,7 +112,7 @@ static struct http_request *parse(struct arena *arena,
     struct http_request *http = &exchange->http;
     const char *end = memmem(trial->bytes, trial->size, "\n\n", 2);
     size_t head_size =
-        end != NULL ? (size_t)(end + 2 - trial->bytes) : trial->size;
+        end != nullptr ? (size_t)(end + 2 - trial->bytes) : trial->size;
     char *head = arena_copy(arena, trial->bytes, head_size);
     char *target = strsep(&head, "\n");
 
@@ -121,11 +121,11 @@ static struct http_request *parse(struct arena *arena,
     exchange->piece_size = trial->piece_size;
     http->arena = arena;
     http->method = strsep(&target, " ");
-    http->path = target != NULL ? strsep(&target, "?") : "/";
-    http->query = target != NULL ? target : "";
+    http->path = target != nullptr ? strsep(&target, "?") : "/";
+    http->query = target != nullptr ? target : "";
     http->headers = exchange->headers;
     http->body_size = exchange->n_left;
-    while (head != NULL) {
+    while (head != nullptr) {
         add_header(exchange, strsep(&head, "\n"));
     }
     return http;
@@ -172,7 +172,7 @@ struct auth_outcome auth_fixture_run(struct arena *arena,
     if (outcome.error == S3_OK) {
         outcome.error = auth_request(request, trial.region);
     }
-    if (outcome.error == S3_OK && request->key != NULL &&
+    if (outcome.error == S3_OK && request->key != nullptr &&
         strcmp(request->http->method, "GET") != 0) {
         outcome.error = read_payload(&outcome, trial.piece_size);
     }

@@ -24,7 +24,7 @@ int bare_session_submit(struct bare_session *session,
     if (rc == 0) {
         *ret_ino = reply->result[0]->ino;
     }
-    gabion__submit_reply__free_unpacked(reply, NULL);
+    gabion__submit_reply__free_unpacked(reply, nullptr);
     return rc;
 }
 
@@ -47,5 +47,5 @@ int bare_session_close(struct bare_session *session)
     Gabion__Op op = session_op(&body.base);
     uint64_t ino;
 
-    return bare_session_submit(session, &op, &ino, NULL);
+    return bare_session_submit(session, &op, &ino, nullptr);
 }

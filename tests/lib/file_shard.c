@@ -45,7 +45,7 @@ static void add_extent(struct file_fake *fake,
         inode->max = inode->max * 2 + 16;
         inode->extents =
             reallocarray(inode->extents, inode->max, sizeof *inode->extents);
-        assert(inode->extents != NULL);
+        assert(inode->extents != nullptr);
     }
     memmove(&inode->extents[at + 1], &inode->extents[at],
             (inode->n - at) * sizeof *extent);
@@ -59,7 +59,7 @@ static uint8_t *copy_of(const uint8_t *data, uint64_t length)
 {
     uint8_t *copy = malloc(length + 1); /* malloc(0) may return NULL */
 
-    assert(copy != NULL);
+    assert(copy != nullptr);
     memcpy(copy, data, length);
     return copy;
 }
@@ -74,7 +74,7 @@ static struct fake_extent part(const struct fake_extent *extent,
 
     result.offset = from;
     result.length = to - from;
-    if (extent->data != NULL) {
+    if (extent->data != nullptr) {
         result.data = copy_of(extent->data + skip, result.length);
     } else {
         result.object_offset += skip;
@@ -213,7 +213,7 @@ static void apply_write(struct file_fake *fake,
             fake->counts.n_errors++;
         }
         last = e->offset + e->length;
-        if (e->data != NULL) {
+        if (e->data != nullptr) {
             new.data = copy_of(e->data, e->length);
             fake->counts.n_errors += e->length > FILE_INLINE_MAX;
             new.object_offset = 0;
@@ -249,7 +249,7 @@ static void apply_commit(struct file_fake *fake,
     size_t n_objects = commit->n_objects;
     uint32_t *indexes = calloc(n_objects + 1, sizeof *indexes);
 
-    assert(indexes != NULL);
+    assert(indexes != nullptr);
     for (size_t i = 0; i < n_objects; i++) {
         indexes[i] = commit_object(fake, &commit->objects[i], shard);
         fake->objects[indexes[i]].live++; /* not to be reaped half-way */
@@ -477,12 +477,13 @@ static int get_layout(struct file_meta *meta,
         const struct fake_extent *e = &inode->extents[from + i];
         const struct map_extent out = {
             e->offset, e->length, e->object_offset,
-            e->data != NULL ? source_new_inline(e->data, e->length)
-                            : source_new_object(&fake->objects[e->object].info)
+            e->data != nullptr
+                ? source_new_inline(e->data, e->length)
+                : source_new_object(&fake->objects[e->object].info)
         };
         int rc = extent_map_put(&ret->extents, &out);
 
-        assert(rc == 0 && out.source != NULL);
+        assert(rc == 0 && out.source != nullptr);
         source_unref(out.source);
         ret->end = map_extent_end(&out);
     }
@@ -574,7 +575,7 @@ static int clone_range(struct file_meta *meta,
               : from->attr.size;
     end = end > source_offset ? end : source_offset;
     copies = calloc(from->n + 1, sizeof *copies);
-    assert(copies != NULL);
+    assert(copies != nullptr);
     for (size_t i = 0; i < from->n; i++) {
         const struct fake_extent *e = &from->extents[i];
         uint64_t e_end = e->offset + e->length;
@@ -636,7 +637,7 @@ static int pack_extent(struct file_meta *meta,
 
     new_object_id(meta, shard, &info.id);
     rc = object_writer_new(fake->objio, policy, &info.id, &writer);
-    assert(rc == 0 && buf != NULL);
+    assert(rc == 0 && buf != nullptr);
     rc = extent->length <= stripe_size ? 0 : -EBUSY;
     if (rc == 0) {
         memcpy(buf->data, extent->data, extent->length);
@@ -650,7 +651,7 @@ static int pack_extent(struct file_meta *meta,
         extent->object = commit_object(fake, &info, shard);
         fake->objects[extent->object].live = extent->length;
         free(extent->data);
-        extent->data = NULL;
+        extent->data = nullptr;
     }
     object_writer_free(writer);
     buf_unref(buf);
@@ -668,10 +669,11 @@ static int pack(struct file_meta *meta, uint64_t ino, uint64_t end)
     (void)pthread_mutex_lock(&fake->meta_lock);
     fake->counts.n_packs++;
     for (size_t i = 0; i < inode->n; i++) {
-        size += inode->extents[i].data != NULL ? inode->extents[i].length : 0;
+        size +=
+            inode->extents[i].data != nullptr ? inode->extents[i].length : 0;
     }
     for (size_t i = 0; rc == 0 && size > FILE_INLINE_MAX && i < inode->n; i++) {
-        if (inode->extents[i].data != NULL) {
+        if (inode->extents[i].data != nullptr) {
             rc = pack_extent(meta, shard_of(meta, ino), &inode->extents[i]);
         }
     }

@@ -21,7 +21,7 @@ static struct client *clients[2][2]; /* by use of leases, then a and b */
 
 static bool is_interrupted(void)
 {
-    return bound_wait != NULL &&
+    return bound_wait != nullptr &&
            __atomic_load_n(&interrupted, __ATOMIC_SEQ_CST);
 }
 
@@ -42,7 +42,7 @@ struct client_config config_of(bool leases)
 struct client *connect_with(struct client_config config)
 {
     struct errmsg msg = { "" };
-    struct client *client = NULL;
+    struct client *client = nullptr;
     int rc = fs_connect(&config, is_interrupted, &client, &msg);
 
     ck_assert_msg(rc == 0, "%s", msg.text);
@@ -72,7 +72,7 @@ TCase *add_fs_tests(Suite *suite, const TTest *const *tests)
     /* All tests share the nodes, whose threads would not survive a fork. */
     (void)setenv("CK_FORK", "no", 1); /* NOLINT(concurrency-mt-unsafe) */
     tcase_add_unchecked_fixture(calls, start_cluster, stop_cluster);
-    for (; *tests != NULL; tests++) {
+    for (; *tests != nullptr; tests++) {
         tcase_add_loop_test(calls, *tests, 0, 2);
     }
     suite_add_tcase(suite, calls);
@@ -107,7 +107,7 @@ uint64_t make_file(const char *name, const char *text)
 
     OK(fs_create(&a, dir, name, 0644, O_WRONLY, &created));
     OK(fs_write(&a, created.file, 0, text, strlen(text)));
-    OK(fs_close(created.file, NULL, NULL));
+    OK(fs_close(created.file, nullptr, nullptr));
     return created.entry.ino;
 }
 
@@ -115,7 +115,7 @@ struct fs_file *open_file(const struct fs_caller *caller,
                           uint64_t ino,
                           int flags)
 {
-    struct fs_file *file = NULL;
+    struct fs_file *file = nullptr;
 
     OK(fs_open(caller, ino, flags, &file));
     return file;
@@ -159,7 +159,7 @@ void expect_file(const struct fs_caller *caller,
     struct fs_file *file = open_file(caller, find(caller, name), O_RDONLY);
 
     expect_text(file, text);
-    OK(fs_close(file, NULL, NULL));
+    OK(fs_close(file, nullptr, nullptr));
 }
 
 void store_result(void *context, int rc)

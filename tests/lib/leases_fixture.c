@@ -47,7 +47,7 @@ int __wrap_file_store_commit(struct file_store *store, uint32_t shard)
     (void)store;
     committed = shard;
     (void)__atomic_add_fetch(&n_commits, 1, __ATOMIC_SEQ_CST);
-    if (when_committing != NULL) {
+    if (when_committing != nullptr) {
         when_committing();
     }
     return 0;
@@ -125,7 +125,7 @@ int __wrap_meta_client_read_dir(struct meta_client *client,
 
     (void)client;
     (void)query;
-    if (when_listing != NULL) {
+    if (when_listing != nullptr) {
         when_listing();
     }
     if (listing_error != 0) {
@@ -145,8 +145,8 @@ int __wrap_meta_client_read_dir(struct meta_client *client,
     reply.end = true;
     reply.is_shared = true;
     size = gabion__read_dir_reply__pack(&reply, packed);
-    *ret_reply = gabion__read_dir_reply__unpack(NULL, size, packed);
-    return *ret_reply != NULL ? 0 : -ENOMEM;
+    *ret_reply = gabion__read_dir_reply__unpack(nullptr, size, packed);
+    return *ret_reply != nullptr ? 0 : -ENOMEM;
 }
 
 /* ----------------------------------------------------------------- fixture */
@@ -211,8 +211,8 @@ void set_up(void)
     struct name_cache_config names = { .flush = flush_deferred };
     struct errmsg msg = { "" };
 
-    when_committing = NULL;
-    when_listing = NULL;
+    when_committing = nullptr;
+    when_listing = nullptr;
     n_commits = 0;
     meta_fake_init(&fake, 1, n_shards);
     map = meta_fake_map(&fake);
@@ -278,7 +278,7 @@ int find(uint64_t parent, const char *name)
 bool is_own(uint64_t ino)
 {
     struct inode *inode = inode_find(inodes, ino);
-    bool is_own = inode != NULL && inode_info(inode).is_owned;
+    bool is_own = inode != nullptr && inode_info(inode).is_owned;
 
     inode_put(inode);
     return is_own;

@@ -37,10 +37,10 @@ static int directory_error(struct model *model, uint64_t ino)
 {
     const struct model_inode *inode = model_inode(model, ino);
 
-    if (inode != NULL && !S_ISDIR(inode->attr.mode)) {
+    if (inode != nullptr && !S_ISDIR(inode->attr.mode)) {
         return ENOTDIR;
     }
-    return inode == NULL || inode->attr.nlink == 0 ? ENOENT : 0;
+    return inode == nullptr || inode->attr.nlink == 0 ? ENOENT : 0;
 }
 
 /* The inode that the name refers to, or NULL. */
@@ -50,27 +50,27 @@ static struct model_inode *named(struct model *model,
 {
     struct model_inode *directory = model_inode(model, parent);
     const struct model_entry *entry =
-        directory != NULL ? model_entry(directory, name) : NULL;
+        directory != nullptr ? model_entry(directory, name) : nullptr;
 
-    return entry != NULL ? model_inode(model, entry->ino) : NULL;
+    return entry != nullptr ? model_inode(model, entry->ino) : nullptr;
 }
 
 static bool names_match(const Gabion__Condition *condition,
                         const struct model_inode *inode)
 {
-    if (condition == NULL ||
+    if (condition == nullptr ||
         condition->kind == GABION__CONDITION_KIND__CONDITION_ANY) {
         return true;
     }
     return condition->kind == GABION__CONDITION_KIND__CONDITION_ABSENT
-               ? inode == NULL
-               : inode != NULL && inode->attr.ino == condition->ino;
+               ? inode == nullptr
+               : inode != nullptr && inode->attr.ino == condition->ino;
 }
 
 static bool states_match(const Gabion__Condition *condition,
                          const struct model_inode *inode)
 {
-    return condition == NULL || inode == NULL ||
+    return condition == nullptr || inode == nullptr ||
            ((condition->content_version == 0 ||
              condition->content_version == model_content_version(inode)) &&
             (!condition->checks_annotation ||
@@ -82,9 +82,9 @@ static int source_error(struct model *model, const Gabion__Publish *op)
     const struct model_inode *file = model_inode(model, op->ino);
 
     if (op->source == GABION__PUBLISH_SOURCE__PUBLISH_NEW) {
-        return file != NULL ? EEXIST : 0;
+        return file != nullptr ? EEXIST : 0;
     }
-    if (file == NULL ||
+    if (file == nullptr ||
         (op->from_parent != 0 &&
          named(model, op->from_parent, &op->from_name) != file)) {
         return EIDRM;
@@ -108,14 +108,14 @@ static int publish_error(struct model *model, const Gabion__Publish *op)
     int error = directory_error(model, op->parent);
 
     if (error == 0) {
-        error = old != NULL && old->attr.ino == op->ino
+        error = old != nullptr && old->attr.ino == op->ino
                     ? EEXIST
                     : source_error(model, op);
     }
     if (error != 0 || !names_match(op->condition, old)) {
         return error != 0 ? error : EUCLEAN;
     }
-    if (old != NULL && S_ISDIR(old->attr.mode)) {
+    if (old != nullptr && S_ISDIR(old->attr.mode)) {
         return EISDIR;
     }
     return states_match(op->condition, old) ? 0 : EUCLEAN;
@@ -129,7 +129,7 @@ static int remove_error(struct model *model, const Gabion__Remove *op)
     if (error != 0 || !names_match(op->condition, old)) {
         return error != 0 ? error : EUCLEAN;
     }
-    if (old == NULL) {
+    if (old == nullptr) {
         return ENOENT;
     }
     if (S_ISDIR(old->attr.mode) != (op->directory != 0)) {
@@ -145,7 +145,7 @@ static int annotate_error(struct model *model, const Gabion__Annotate *op)
 {
     const struct model_inode *inode = model_inode(model, op->ino);
 
-    if (inode == NULL || inode->attr.nlink == 0) {
+    if (inode == nullptr || inode->attr.nlink == 0) {
         return ENOENT;
     }
     return model_has_annotation(inode, &op->expected) ? 0 : EUCLEAN;
@@ -155,7 +155,8 @@ int model_whole_error(struct model *model, const Gabion__Op *op)
 {
     switch (op->body_case) {
     case GABION__OP__BODY_CREATE_DRAFT:
-        return model_inode(model, op->create_draft->ino) != NULL ? EEXIST : 0;
+        return model_inode(model, op->create_draft->ino) != nullptr ? EEXIST
+                                                                    : 0;
     case GABION__OP__BODY_PUBLISH:
         return publish_error(model, op->publish);
     case GABION__OP__BODY_REMOVE:
@@ -209,7 +210,7 @@ static struct model_inode *new_published(struct model *model,
     struct model_result ignored = { 0 };
     Gabion__Op commit = *op;
 
-    if (op->publish->content != NULL) {
+    if (op->publish->content != nullptr) {
         commit.commit_writes = op->publish->content;
         model_commit_writes(model, &commit, &ignored);
         file->attr.data_version = 1;
@@ -230,7 +231,7 @@ static void update_published(struct model *model,
     }
     file->attr.nlink += op->publish->from_parent == 0;
     file->attr.ctime_ns = op->now_ns;
-    if (properties != NULL) {
+    if (properties != nullptr) {
         file->attr.mode = S_IFREG | properties->mode;
         file->attr.uid = properties->uid;
         file->attr.gid = properties->gid;
@@ -254,15 +255,15 @@ static void publish(struct model *model,
 
     update_published(model, op, file);
     model_set_entry(model, op, parent, &body->name, body->ino);
-    if (from != NULL) {
+    if (from != nullptr) {
         model_set_entry(model, op, from, &body->from_name, 0);
     }
     model_answer(result, file);
     model_answer(result, parent);
-    if (old != NULL) {
+    if (old != nullptr) {
         model_drop_link(model, op, old, result);
     }
-    if (from != NULL) {
+    if (from != nullptr) {
         model_answer(result, from);
     }
 }

@@ -12,7 +12,7 @@ static inline const struct rpc_method *method_of(
 
     while (rpc_methods[i]->request_type != request->descriptor) {
         i++;
-        assert(rpc_methods[i] != NULL);
+        assert(rpc_methods[i] != nullptr);
     }
     return rpc_methods[i];
 }

@@ -93,7 +93,7 @@ int get_attr_error(struct meta_fixture *f, uint64_t ino)
     request.ino = ino;
     ck_assert_int_eq(meta_read_attr(f->reader, &request, &reply), 0);
     error = reply->error;
-    gabion__attr_reply__free_unpacked(reply, NULL);
+    gabion__attr_reply__free_unpacked(reply, nullptr);
     return error;
 }
 

@@ -36,9 +36,9 @@ static bool host_find_move(void *context, struct txn_move *ret_move)
 void stop_mover(void)
 {
     txn_coordinator_free(mover.coordinator);
-    gabion__txn_request__free_unpacked(mover.request, NULL);
-    mover.coordinator = NULL;
-    mover.request = NULL;
+    gabion__txn_request__free_unpacked(mover.request, nullptr);
+    mover.coordinator = nullptr;
+    mover.request = nullptr;
 }
 
 void start_mover(void)
@@ -50,7 +50,7 @@ void start_mover(void)
 
     stop_mover();
     ck_assert_int_eq(
-        txn_coordinator_new(mover.from, &host, NULL, &mover.coordinator), 0);
+        txn_coordinator_new(mover.from, &host, nullptr, &mover.coordinator), 0);
     txn_coordinator_lead(mover.coordinator, mover.now_ms);
 }
 
@@ -65,36 +65,36 @@ void begin_move(uint32_t from, uint32_t to)
 void serve_call(bool replies)
 {
     Gabion__TxnReply applied;
-    Gabion__TxnReply *read = NULL;
+    Gabion__TxnReply *read = nullptr;
     Gabion__TxnRequest *request;
     struct meta_fixture *f;
 
-    while (mover.request == NULL) {
+    while (mover.request == nullptr) {
         mover.now_ms = txn_coordinator_due(mover.coordinator);
         txn_coordinator_tick(mover.coordinator, mover.now_ms);
     }
     gabion__txn_reply__init(&applied);
     request = mover.request;
-    mover.request = NULL;
+    mover.request = nullptr;
     f = &shards[request->shard];
     if (request->body_case == GABION__TXN_REQUEST__BODY_OP) {
-        ck_assert_int_eq(validate_txn_request(request, NULL), 0);
+        ck_assert_int_eq(validate_txn_request(request, nullptr), 0);
         (void)meta_fixture_apply(f, request->op);
         applied.result = f->results.results[0];
     } else {
         ck_assert_int_eq(meta_read_txn(f->reader, request, &read), 0);
         /* The locks of a file stay together. */
-        ck_assert(read->chunk == NULL || read->chunk->n_row <= ROWS_MAX + 4);
+        ck_assert(read->chunk == nullptr || read->chunk->n_row <= ROWS_MAX + 4);
     }
     if (replies) {
         txn_coordinator_reply(mover.coordinator, mover.now_ms, mover.tag, 0,
-                              read != NULL ? read : &applied);
+                              read != nullptr ? read : &applied);
     } else {
         meta_fixture_reopen(f);
         start_mover();
     }
-    gabion__txn_reply__free_unpacked(read, NULL);
-    gabion__txn_request__free_unpacked(request, NULL);
+    gabion__txn_reply__free_unpacked(read, nullptr);
+    gabion__txn_request__free_unpacked(request, nullptr);
 }
 
 bool is_in(uint32_t shard, Gabion__SlotPhase phase)

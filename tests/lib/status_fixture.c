@@ -45,7 +45,7 @@ static void answer_node(struct rpc_request *request, void *context)
     reply.now_ns = clock_real_ns() + fake->ahead_s * 1000000000;
     reply.certificate_ends_s =
         clock_real_ns() / 1000000000 + fake->certificate_left_s;
-    rpc_reply(request, &reply.base, NULL, 0, 0);
+    rpc_reply(request, &reply.base, nullptr, 0, 0);
 }
 
 static void answer_shard(struct rpc_request *request, void *context)
@@ -88,7 +88,7 @@ static void answer_shard(struct rpc_request *request, void *context)
     reply.n_verified = fake->n_verified;
     reply.repair_bytes_per_s = 5 << 20;
     reply.repair_objects_per_hour = 100;
-    rpc_reply(request, &reply.base, NULL, 0, 0);
+    rpc_reply(request, &reply.base, nullptr, 0, 0);
 }
 
 static void answer_key(struct rpc_request *request, void *context)
@@ -98,7 +98,7 @@ static void answer_key(struct rpc_request *request, void *context)
 
     gabion__get_key_reply__init(&reply);
     reply.error = fake->key_error;
-    rpc_reply(request, &reply.base, NULL, 0, 0);
+    rpc_reply(request, &reply.base, nullptr, 0, 0);
 }
 
 static void answer_map(struct rpc_request *request, void *context)
@@ -108,8 +108,8 @@ static void answer_map(struct rpc_request *request, void *context)
     (void)context;
     gabion__get_map_reply__init(&reply);
     reply.map = cluster_map_encode(map);
-    rpc_reply(request, &reply.base, NULL, 0, 0);
-    gabion__cluster_map__free_unpacked(reply.map, NULL);
+    rpc_reply(request, &reply.base, nullptr, 0, 0);
+    gabion__cluster_map__free_unpacked(reply.map, nullptr);
 }
 
 static void start_fake(struct fake *fake, uint32_t id)
@@ -118,7 +118,7 @@ static void start_fake(struct fake *fake, uint32_t id)
         { &rpc_block_node_stats, answer_node, fake },
         { &rpc_meta_shard_stats, answer_shard, fake },
         { &rpc_cluster_get_key, answer_key, fake },
-        { &rpc_cluster_get_map, answer_map, NULL },
+        { &rpc_cluster_get_map, answer_map, nullptr },
     };
     struct errmsg msg = { "" };
 
@@ -137,10 +137,10 @@ static void start_fake(struct fake *fake, uint32_t id)
 
 void stop_fake(struct fake *fake)
 {
-    if (fake->server != NULL) {
+    if (fake->server != nullptr) {
         rpc_server_stop(fake->server, 0);
         rpc_server_free(fake->server);
-        fake->server = NULL;
+        fake->server = nullptr;
     }
 }
 

@@ -19,7 +19,7 @@ static struct placement *make_table(uint32_t first, uint32_t n)
     uint32_t width = MIN(n, shape.width);
     uint32_t n_ids = shape.n_partitions * width;
     uint32_t *table = ARENA_NEW(&scene_arena, uint32_t, n_ids);
-    struct placement *placement = NULL;
+    struct placement *placement = nullptr;
 
     for (uint32_t i = 0; i < n_ids; i++) {
         table[i] = first + (i / width + i % width) % n + 1;
@@ -89,10 +89,10 @@ void scene_open(uint32_t n_nodes, uint32_t n_hosts, uint32_t n_zones)
 
 void scene_close(void)
 {
-    if (scene.map != NULL) {
+    if (scene.map != nullptr) {
         placement_unref(scene.map->placement);
     }
-    scene.map = NULL;
+    scene.map = nullptr;
     arena_close(&scene_arena);
 }
 
@@ -121,14 +121,14 @@ void scene_take_down(uint32_t index)
 void scene_assess(void)
 {
     scene.shards->n_up = 0;
-    scene.shards->leader = NULL;
+    scene.shards->leader = nullptr;
     scene.shards->replicas[0].layout = cluster_map_layout(scene.map);
     health_assess(&scene);
 }
 
 const char *scene_print(enum scene_format format)
 {
-    char *text = NULL;
+    char *text = nullptr;
     size_t size;
     FILE *file = open_memstream(&text, &size);
 

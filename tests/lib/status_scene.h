@@ -33,7 +33,8 @@ enum scene_format {
 /* Call scene_assess(), and return the output of `gabion status`. */
 const char *scene_print(enum scene_format format);
 
-#define CHECK_HAS(text, part) \
-    ck_assert_msg(strstr(text, part) != NULL, "no '%s' in %.3000s", part, text)
+#define CHECK_HAS(text, part)                                                \
+    ck_assert_msg(strstr(text, part) != nullptr, "no '%s' in %.3000s", part, \
+                  text)
 #define CHECK_LACKS(text, part) \
-    ck_assert_msg(strstr(text, part) == NULL, "'%s' in %.3000s", part, text)
+    ck_assert_msg(strstr(text, part) == nullptr, "'%s' in %.3000s", part, text)

@@ -24,7 +24,7 @@ static int append(void *context,
     assert(memory->n_ends < sizeof memory->ends / sizeof *memory->ends);
     memcpy(memory->bytes + memory->size, data, size);
     memory->size += size;
-    if (mark != NULL) {
+    if (mark != nullptr) {
         memory->marks[memory->n_ends] = *mark;
     }
     memory->ends[memory->n_ends++] = memory->size;
@@ -72,13 +72,13 @@ static void make_plan(struct stream_plan *plan)
     };
     static const struct stream_name names[] = {
         { .text = { "a", "b" }, .parent = { 0, EXAMPLE_DIRECTORY } },
-        { .text = { NULL, "d" } },
-        { .text = { NULL, "s" } },
-        { .text = { "r", NULL } },
+        { .text = { nullptr, "d" } },
+        { .text = { nullptr, "s" } },
+        { .text = { "r", nullptr } },
         { .text = { "f", "f" },
           .parent = { EXAMPLE_MOVED, EXAMPLE_MOVED },
           .stays = true },
-        { .text = { NULL, "g" } },
+        { .text = { nullptr, "g" } },
     };
 
     must(stream_plan_add_node(plan, nodes[EXAMPLE_ROOT]));
@@ -128,7 +128,8 @@ void stream_example_finish(const struct stream_example *example,
         struct stream_frame frame = { 0 };
 
         stream_frame_add(&frame, record);
-        must(stream_writer_put(writer, &frame, next.offset > 0 ? &next : NULL));
+        must(stream_writer_put(writer, &frame,
+                               next.offset > 0 ? &next : nullptr));
     }
     must(stream_writer_end(writer));
 }
@@ -141,7 +142,7 @@ void stream_example_write(const struct stream_example *example,
 
     memory->size = 0;
     memory->n_ends = 0;
-    must(stream_writer_new(stream_memory_sink(memory), key, &writer, NULL));
+    must(stream_writer_new(stream_memory_sink(memory), key, &writer, nullptr));
     must(stream_writer_header(writer, &example->header));
     must(stream_writer_plan(writer, &example->plan));
     stream_example_finish(example, 0, writer);

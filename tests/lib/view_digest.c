@@ -39,7 +39,7 @@ static void add_attr(uint64_t *digest, Gabion__Attr *attr)
 {
     uint8_t packed[512];
 
-    if (attr != NULL) {
+    if (attr != nullptr) {
         attr->atime_ns = 0;
         attr->is_retained = false;
         add_bytes(digest, &(ProtobufCBinaryData){
@@ -69,7 +69,7 @@ static void add_inspect(const struct digest_view *view,
     request.n_query = 1;
     READ(meta_read_inspect, view, request, reply);
     add_info(digest, reply->info[0]);
-    gabion__inspect_reply__free_unpacked(reply, NULL);
+    gabion__inspect_reply__free_unpacked(reply, nullptr);
 }
 
 static void add_xattrs(const struct digest_view *view,
@@ -88,9 +88,9 @@ static void add_xattrs(const struct digest_view *view,
         READ(meta_read_xattr, view, request, reply);
         add_bytes(digest, &request.name);
         add_bytes(digest, &reply->value);
-        gabion__get_xattr_reply__free_unpacked(reply, NULL);
+        gabion__get_xattr_reply__free_unpacked(reply, nullptr);
     }
-    gabion__get_xattr_reply__free_unpacked(names, NULL);
+    gabion__get_xattr_reply__free_unpacked(names, nullptr);
 }
 
 static void add_listing(const struct digest_view *view,
@@ -115,7 +115,7 @@ static void add_listing(const struct digest_view *view,
             add_attr(digest, reply->entry[i]->attr);
         }
         end = reply->end;
-        gabion__read_dir_reply__free_unpacked(reply, NULL);
+        gabion__read_dir_reply__free_unpacked(reply, nullptr);
     }
 }
 
@@ -137,9 +137,9 @@ static void add_names(const struct digest_view *view,
         lookup.name = list->entry[i]->name;
         READ(meta_read_lookup, view, lookup, reply);
         add_attr(digest, reply->attr);
-        gabion__attr_reply__free_unpacked(reply, NULL);
+        gabion__attr_reply__free_unpacked(reply, nullptr);
     }
-    gabion__list_by_name_reply__free_unpacked(list, NULL);
+    gabion__list_by_name_reply__free_unpacked(list, nullptr);
 }
 
 static void add_extent(const struct digest_view *view,
@@ -159,8 +159,8 @@ static void add_extent(const struct digest_view *view,
         if (extent->object == 0) {
             add(digest, extent->data.data[i]);
         } else {
-            add(digest, view->byte != NULL ? view->byte(&id, at)
-                                           : mix64(id.serial) + at);
+            add(digest, view->byte != nullptr ? view->byte(&id, at)
+                                              : mix64(id.serial) + at);
         }
     }
 }
@@ -183,7 +183,7 @@ static void add_data(const struct digest_view *view,
                 reply->extent[i]->offset + reply->extent[i]->length;
         }
         end = reply->end;
-        gabion__get_layout_reply__free_unpacked(reply, NULL);
+        gabion__get_layout_reply__free_unpacked(reply, nullptr);
     }
 }
 
@@ -197,7 +197,7 @@ static void add_target(const struct digest_view *view,
     request.ino = ino;
     READ(meta_read_link, view, request, reply);
     add_bytes(digest, &reply->target);
-    gabion__read_link_reply__free_unpacked(reply, NULL);
+    gabion__read_link_reply__free_unpacked(reply, nullptr);
 }
 
 static void add_inode(const struct digest_view *view,
@@ -236,6 +236,6 @@ uint64_t view_digest(const struct digest_view *view, uint64_t ino)
     } else if (reply->error != ENOENT) {
         digest = (uint64_t)reply->error;
     }
-    gabion__attr_reply__free_unpacked(reply, NULL);
+    gabion__attr_reply__free_unpacked(reply, nullptr);
     return digest;
 }

@@ -31,8 +31,8 @@ static struct client *connect_client(bool leases)
                                           .cache_size = CACHE_SIZE,
                                           .atime = ATIME_NONE };
     struct errmsg msg = { "" };
-    struct client *client = NULL;
-    int rc = fs_connect(&config, NULL, &client, &msg);
+    struct client *client = nullptr;
+    int rc = fs_connect(&config, nullptr, &client, &msg);
 
     ck_assert_msg(rc == 0, "%s", msg.text);
     return client;
@@ -45,7 +45,7 @@ static void start_cluster(void)
         OK(key_file_save(node_world_path(&world, "keys%u", node, 0),
                          "1 00112233445566778899aabbccddeeff"
                          "00112233445566778899aabbccddeeff\n",
-                         NULL));
+                         nullptr));
     }
     one = connect_client(false);
     two = connect_client(false);
@@ -77,7 +77,7 @@ TCase *add_whole_case(Suite *suite)
     /* All tests share the nodes, whose threads would not survive a fork. */
     (void)setenv("CK_FORK", "no", 1); /* NOLINT(concurrency-mt-unsafe) */
     tcase_add_unchecked_fixture(calls, start_cluster, stop_cluster);
-    tcase_add_checked_fixture(calls, make_test_dir, NULL);
+    tcase_add_checked_fixture(calls, make_test_dir, nullptr);
     suite_add_tcase(suite, calls);
     return calls;
 }
@@ -162,7 +162,7 @@ struct fs_draft *make_draft(struct client *client,
                             unsigned seed,
                             size_t size)
 {
-    struct fs_draft *draft = NULL;
+    struct fs_draft *draft = nullptr;
 
     OK(fs_draft_new(client, directory, &draft));
     OK(write_pattern(draft, seed, size));
@@ -191,7 +191,7 @@ struct fs_info put(struct fs_name name, unsigned seed, size_t size)
 
 struct fs_reader *open_reader(struct client *client, struct fs_name name)
 {
-    struct fs_reader *reader = NULL;
+    struct fs_reader *reader = nullptr;
 
     OK(fs_reader_open(client, name, FS_ANY_SPAN, &reader));
     return reader;
@@ -236,7 +236,7 @@ void mount_write(uint64_t ino, unsigned seed, uint64_t offset, size_t size)
     fill_pattern(seed, offset, data, size);
     OK(fs_open(&mounted, ino, O_WRONLY, &file));
     OK(fs_write(&mounted, file, offset, data, size));
-    OK(fs_close(file, NULL, NULL));
+    OK(fs_close(file, nullptr, nullptr));
     free(data);
 }
 

@@ -28,8 +28,8 @@ void whole_setup(void)
 
 void whole_teardown(void)
 {
-    gabion__inspect_reply__free_unpacked(inspected, NULL);
-    inspected = NULL;
+    gabion__inspect_reply__free_unpacked(inspected, nullptr);
+    inspected = nullptr;
     meta_fixture_check_and_close(&f);
 }
 
@@ -146,10 +146,10 @@ const Gabion__InspectReply *whole_inspect(Gabion__InodeQuery *queries,
     request.session = f.reads_as;
     request.query = pointers;
     request.n_query = n_queries;
-    ck_assert_int_eq(validate_inspect(&request, NULL), 0);
-    gabion__inspect_reply__free_unpacked(inspected, NULL);
+    ck_assert_int_eq(validate_inspect(&request, nullptr), 0);
+    gabion__inspect_reply__free_unpacked(inspected, nullptr);
     ck_assert_int_eq(meta_read_inspect(f.reader, &request, &inspected), 0);
-    ck_assert_int_eq(validate_inspect_reply(&request, inspected, NULL), 0);
+    ck_assert_int_eq(validate_inspect_reply(&request, inspected, nullptr), 0);
     return inspected;
 }
 

@@ -44,9 +44,9 @@ int main(int argc, char **argv)
         (void)fputs("usage: lift_retention ADDRESS IDENTITY INODE\n", stderr);
         return 2;
     }
-    config.identity = argv[2][0] != '\0' ? argv[2] : NULL;
-    file.ino = strtoull(argv[3], NULL, 10);
-    if (fs_connect(&config, NULL, &client, &msg) != 0) {
+    config.identity = argv[2][0] != '\0' ? argv[2] : nullptr;
+    file.ino = strtoull(argv[3], nullptr, 10);
+    if (fs_connect(&config, nullptr, &client, &msg) != 0) {
         (void)fprintf(stderr, "lift_retention: %s\n", msg.text);
         return 1;
     }

@@ -47,7 +47,7 @@ static void find_next(const char *name, void *ret_function)
 {
     void *symbol = dlsym(RTLD_NEXT, name);
 
-    if (symbol == NULL) {
+    if (symbol == nullptr) {
         abort();
     }
     memcpy(ret_function, &symbol, sizeof symbol);
@@ -59,18 +59,18 @@ __attribute__((constructor)) static void initialize(void)
     const char *path;
     int fd;
 
-    if (skew_s != NULL) {
+    if (skew_s != nullptr) {
         return;
     }
     find_next("clock_gettime", &true_clock_gettime);
     find_next("syscall", &true_syscall);
     /* NOLINTNEXTLINE(concurrency-mt-unsafe): no other thread exists yet */
     path = getenv("GABION_TEST_CLOCK_SKEW");
-    fd = path != NULL ? open(path, O_RDONLY | O_CLOEXEC) : -1;
+    fd = path != nullptr ? open(path, O_RDONLY | O_CLOEXEC) : -1;
     if (fd < 0) {
         abort();
     }
-    skew_s = mmap(NULL, sizeof *skew_s, PROT_READ, MAP_SHARED, fd, 0);
+    skew_s = mmap(nullptr, sizeof *skew_s, PROT_READ, MAP_SHARED, fd, 0);
     if (skew_s == MAP_FAILED) {
         abort();
     }
@@ -104,7 +104,7 @@ time_t skewed_time(time_t *ret_now)
     struct timespec now;
 
     (void)skewed_clock_gettime(CLOCK_REALTIME, &now);
-    if (ret_now != NULL) {
+    if (ret_now != nullptr) {
         *ret_now = now.tv_sec;
     }
     return now.tv_sec;
@@ -142,7 +142,7 @@ long skewed_syscall(long number,
 {
     initialize();
     if (number != SYS_futex || (op & FUTEX_CLOCK_REALTIME) == 0 ||
-        until == NULL) {
+        until == nullptr) {
         return true_syscall(number, word, op, value, until, other, bits);
     }
     for (;;) {

@@ -44,7 +44,7 @@ static void teardown(void)
 
 static const char *or_none(const char *text)
 {
-    return text != NULL ? text : "none";
+    return text != nullptr ? text : "none";
 }
 
 #define PRINT(...) (void)snprintf(result, sizeof result, __VA_ARGS__)
@@ -52,7 +52,7 @@ static const char *or_none(const char *text)
 static int read_client(struct errmsg *msg)
 {
     char words[][16] = { "gabion-fusefs", "a:/", "/mnt", "-oconf=file" };
-    char *argv[] = { words[0], words[1], words[2], words[3], NULL };
+    char *argv[] = { words[0], words[1], words[2], words[3], nullptr };
     struct options options;
     int rc = options_parse(&options, 4, argv, msg);
 
@@ -82,7 +82,7 @@ static int read_storaged(struct errmsg *msg)
 
 static int read_cluster(struct errmsg *msg)
 {
-    struct cluster_map *map = NULL;
+    struct cluster_map *map = nullptr;
     int rc = cluster_map_load("file", &map, msg);
 
     if (rc == 0) {
@@ -172,7 +172,7 @@ static const struct {
 START_TEST(a_file_gives_what_its_author_means)
 {
     (void)read_bytes(cases[_i].read, cases[_i].text, strlen(cases[_i].text));
-    ck_assert_msg(strstr(result, cases[_i].gives) != NULL, "%s", result);
+    ck_assert_msg(strstr(result, cases[_i].gives) != nullptr, "%s", result);
 }
 END_TEST
 
@@ -183,11 +183,11 @@ START_TEST(a_data_directory_keeps_the_name_that_it_has)
     static const char text[] = NODE "data = d # ssd\n";
 
     ck_assert_int_eq(read_bytes(read_storaged, text, sizeof text - 1), 0);
-    ck_assert_msg(strstr(result, "data=d identity") != NULL, "%s", result);
+    ck_assert_msg(strstr(result, "data=d identity") != nullptr, "%s", result);
     ck_assert_int_eq(mkdir("d # ssd", 0700), 0);
     ck_assert_int_eq(read_bytes(read_storaged, text, sizeof text - 1), 0);
     ck_assert_int_eq(rmdir("d # ssd"), 0);
-    ck_assert_msg(strstr(result, "data=d # ssd ") != NULL, "%s", result);
+    ck_assert_msg(strstr(result, "data=d # ssd ") != nullptr, "%s", result);
 }
 END_TEST
 
@@ -259,7 +259,7 @@ static const struct style {
 
 static void put(FILE *file, const char *text, const char *otherwise)
 {
-    (void)fputs(text != NULL ? text : otherwise, file);
+    (void)fputs(text != nullptr ? text : otherwise, file);
 }
 
 static void put_name(FILE *file, const char *name, const struct style *style)
@@ -275,13 +275,13 @@ static void put_line(FILE *file,
                      const char *const line[2],
                      const struct style *style)
 {
-    const struct style value_style = { .is_upper =
-                                           style->is_upper && line[1] != NULL &&
-                                           line[1][0] != '/' &&
-                                           strcmp(line[0], "address") != 0 };
+    const struct style value_style = {
+        .is_upper = style->is_upper && line[1] != nullptr &&
+                    line[1][0] != '/' && strcmp(line[0], "address") != 0
+    };
 
     put(file, style->indent, "");
-    if (line[1] == NULL) {
+    if (line[1] == nullptr) {
         (void)fputc('[', file);
         put(file, style->inner, "");
         put_name(file, line[0], style);
@@ -309,7 +309,7 @@ static void read_styled(int index, const struct style *style)
     int rc;
 
     put(file, style->start, "");
-    for (size_t i = 0; files[index].lines[i][0] != NULL; i++) {
+    for (size_t i = 0; files[index].lines[i][0] != nullptr; i++) {
         put_line(file, files[index].lines[i], style);
     }
     ck_assert_int_eq(fclose(file), 0);

@@ -22,7 +22,7 @@ struct sample {
 
 #define SETTING_TARGET struct sample
 static const struct setting rows[] = {
-    SETTING_CHOICE("on", is_on, setting_bool, "yes", NULL),
+    SETTING_CHOICE("on", is_on, setting_bool, "yes", nullptr),
     SETTING_NUMBER("n", n, setting_count, 2, 9, "3", "how many"),
     SETTING_NUMBER("max_wait",
                    wait_ms,
@@ -31,7 +31,13 @@ static const struct setting rows[] = {
                    60000,
                    "1s",
                    "how long to wait"),
-    SETTING_NUMBER("rate", rate, setting_rate, 1024, UINT64_MAX, NULL, NULL),
+    SETTING_NUMBER("rate",
+                   rate,
+                   setting_rate,
+                   1024,
+                   UINT64_MAX,
+                   nullptr,
+                   nullptr),
     SETTING_TEXT("path", path, setting_set_file, "FILE", "/a", "where"),
 };
 static const struct setting_table table =
@@ -60,7 +66,7 @@ static const struct {
 
 START_TEST(a_value_in_range_replaces_only_its_default)
 {
-    const struct setting *row = setting_find(&table, cases[_i].name, NULL);
+    const struct setting *row = setting_find(&table, cases[_i].name, nullptr);
     struct sample sample = { 0 };
     struct errmsg result;
 
@@ -99,8 +105,8 @@ static void check_keys(const struct setting_table *keys)
     for (size_t i = 0; i < keys->n_rows; i++) {
         const struct setting *row = setting_at(keys, i);
 
-        ck_assert_ptr_eq(setting_find(keys, row->name, NULL), row);
-        ck_assert_msg(row->help != NULL, "%s has no help", row->name);
+        ck_assert_ptr_eq(setting_find(keys, row->name, nullptr), row);
+        ck_assert_msg(row->help != nullptr, "%s has no help", row->name);
     }
 }
 

@@ -35,7 +35,7 @@ uint64_t apply_target(const struct apply *apply, uint64_t ino)
 {
     const struct diff_inode *inode = diff_find(apply->config->diff, ino);
 
-    return inode != NULL && inode->is_new ? inode->copy : ino;
+    return inode != nullptr && inode->is_new ? inode->copy : ino;
 }
 
 /* The existing destination of a restore keeps as much as in a rollback. */
@@ -46,11 +46,11 @@ struct protections apply_protections(const struct apply *apply,
     enum property_operation at = apply->config->operation;
 
     return (struct protections){
-        .at = at == PROPERTY_AT_RESTORE && present != NULL
+        .at = at == PROPERTY_AT_RESTORE && present != nullptr
                   ? PROPERTY_AT_ROLLBACK
                   : at,
         .present = present,
-        .is_same_inode = present != NULL && present->attr->ino == ino,
+        .is_same_inode = present != nullptr && present->attr->ino == ino,
         .default_policy = fs_whole_encrypted_policy(apply->config->client, 0) &
                           ~POLICY_ENCRYPTED,
     };
@@ -106,12 +106,12 @@ int apply_report(struct apply *apply, const void *subject, const char *why)
     FILE *file = apply->config->problems;
     char *path = tree_name_path(subject, apply->config->path);
 
-    if (path == NULL) {
+    if (path == nullptr) {
         return -ENOMEM;
     }
     (void)pthread_mutex_lock(&apply->lock);
-    if (file != NULL) {
-        if (apply->config->progress != NULL) {
+    if (file != nullptr) {
+        if (apply->config->progress != nullptr) {
             progress_clear(apply->config->progress);
         }
         (void)fputs("gabion: cannot change ", file);
@@ -123,7 +123,7 @@ int apply_report(struct apply *apply, const void *subject, const char *why)
     apply->totals.n_problems++;
     (void)pthread_mutex_unlock(&apply->lock);
     free(path);
-    return file != NULL ? 0 : -EPERM;
+    return file != nullptr ? 0 : -EPERM;
 }
 
 int apply_failed(void *context, const void *subject, int rc)
@@ -151,7 +151,7 @@ static int add_step(struct plan *plan, struct apply_step step)
 static bool is_drafted(const struct apply *apply,
                        const struct diff_inode *inode)
 {
-    return apply->config->plan == NULL && S_ISREG(inode->type) &&
+    return apply->config->plan == nullptr && S_ISREG(inode->type) &&
            inode->is_new && !inode->is_reused &&
            inode->ino != apply->goal->root->ino;
 }
@@ -180,18 +180,18 @@ static int plan_name(struct plan *plan, const struct diff_name *name)
     bool is_directory = S_ISDIR(step.inode->type);
     int rc;
 
-    if (to == NULL && is_directory) {
+    if (to == nullptr && is_directory) {
         return plan_gone_directory(plan, name);
     }
-    if (to == NULL) {
-        if ((plan->apply->config->rollback != NULL ||
+    if (to == nullptr) {
+        if ((plan->apply->config->rollback != nullptr ||
              step.inode->is_retained) &&
             !name->is_replaced) {
             step.phase = PHASE_REMOVE;
         }
         return name->is_displaced ? 0 : add_step(plan, step);
     }
-    rc = from != NULL && name->is_replaced ? add_step(plan, step) : 0;
+    rc = from != nullptr && name->is_replaced ? add_step(plan, step) : 0;
     if (is_directory) {
         step.phase = PHASE_DIRECTORIES;
         step.rank = to->parent->depth;
@@ -200,7 +200,7 @@ static int plan_name(struct plan *plan, const struct diff_name *name)
             is_drafted(plan->apply, step.inode) ? PHASE_DRAFTS : PHASE_FILES;
         step.inode->copy = COPY_PLANNED;
     } else {
-        step.phase = from != NULL ? PHASE_FILES : PHASE_LINKS;
+        step.phase = from != nullptr ? PHASE_FILES : PHASE_LINKS;
     }
     return rc != 0 ? rc : add_step(plan, step);
 }
@@ -214,7 +214,7 @@ static bool is_kept_file(const struct tree *goal,
 {
     const struct tree_node *node = tree_find(goal, inode->ino);
 
-    return !inode->is_new && !S_ISDIR(inode->type) && node != NULL &&
+    return !inode->is_new && !S_ISDIR(inode->type) && node != nullptr &&
            node != goal->root;
 }
 
@@ -235,7 +235,8 @@ static int plan_inode(struct plan *plan, struct diff_inode *inode)
     for (enum apply_phase phase = 0; rc == 0 && phase <= PHASE_INODES;
          phase++) {
         if (has_step[phase]) {
-            rc = add_step(plan, (struct apply_step){ phase, 0, inode, NULL });
+            rc =
+                add_step(plan, (struct apply_step){ phase, 0, inode, nullptr });
         }
     }
     return rc;
@@ -267,13 +268,13 @@ static int find_vacated(const struct apply *apply, const struct diff *diff)
     struct place *places = calloc(diff->n_names + 1, sizeof *places);
     size_t n = 0;
 
-    if (places == NULL) {
+    if (places == nullptr) {
         return -ENOMEM;
     }
     for (size_t i = 0; i < diff->n_names; i++) {
         const struct tree_name *to = diff->names[i].in[DIFF_GOAL];
 
-        if (to != NULL) {
+        if (to != nullptr) {
             places[n++] =
                 (struct place){ apply_target(apply, to->parent->ino), to->text,
                                 diff->names[i].inode->type };
@@ -285,10 +286,10 @@ static int find_vacated(const struct apply *apply, const struct diff *diff)
         const struct tree_name *from = name->in[DIFF_SOURCE];
 
         name->is_vacated =
-            from != NULL &&
+            from != nullptr &&
             bsearch(&(struct place){ from->parent->ino, from->text,
                                      name->inode->type },
-                    places, n, sizeof *places, by_place) != NULL;
+                    places, n, sizeof *places, by_place) != nullptr;
     }
     free(places);
     return 0;
@@ -302,7 +303,7 @@ static int make_plan(struct plan *plan, const struct diff *diff)
         rc = diff->names[i].is_reused ? 0 : plan_name(plan, &diff->names[i]);
     }
     HASH_TABLE_FOR_EACH (link, &diff->inodes) {
-        if (rc == 0 && plan->apply->config->plan == NULL) {
+        if (rc == 0 && plan->apply->config->plan == nullptr) {
             rc = plan_inode(plan, HASH_ENTRY(link, struct diff_inode, link));
         }
     }
@@ -325,7 +326,7 @@ static int run_names(struct apply *apply,
     for (size_t i = 0; rc == 0 && i < n; i++) {
         bool may_stay =
             apply->config->has_leftovers &&
-            steps[i].name->in[DIFF_GOAL] == NULL &&
+            steps[i].name->in[DIFF_GOAL] == nullptr &&
             (steps[i].phase == PHASE_REMOVE || !S_ISDIR(steps[i].inode->type));
 
         rc = apply_name(apply, may_stay ? &removals : queue, &steps[i]);
@@ -362,7 +363,7 @@ static int run_chunk(void *context, size_t first, size_t n)
     const struct plan *plan = context;
     struct apply *apply = plan->apply;
     const struct apply_step *steps = &plan->steps[plan->first + first];
-    bool has_names = steps->name != NULL && steps->phase != PHASE_DRAFTS;
+    bool has_names = steps->name != nullptr && steps->phase != PHASE_DRAFTS;
     struct op_queue queue = { .client = apply->config->client,
                               .failed = apply_failed,
                               .context = apply };
@@ -370,7 +371,7 @@ static int run_chunk(void *context, size_t first, size_t n)
 
     LOCK_GUARD(&apply->lock);
     apply->n_done += n;
-    if (apply->config->progress != NULL) {
+    if (apply->config->progress != nullptr) {
         progress_show(apply->config->progress, apply->n_done, plan->n_steps,
                       has_names ? "changing names" : "restoring contents");
     }
@@ -414,7 +415,7 @@ int apply_add_flags(const struct apply *apply,
 static int finish(const struct plan *plan, const struct diff_inode *root)
 {
     const struct diff_inode *last =
-        plan->apply->config->makes_volume ? NULL : root;
+        plan->apply->config->makes_volume ? nullptr : root;
     struct op_queue queue = { .client = plan->apply->config->client,
                               .failed = apply_failed,
                               .context = plan->apply };
@@ -432,7 +433,7 @@ static int finish(const struct plan *plan, const struct diff_inode *root)
     if (rc == 0 && plan->apply->has_temporary_root) {
         rc = apply_publish_root(plan->apply);
     }
-    if (rc == 0 && last != NULL) {
+    if (rc == 0 && last != nullptr) {
         rc = apply_add_flags(plan->apply, &queue, last);
     }
     return op_queue_finish(&queue, rc);
@@ -452,12 +453,12 @@ int apply_diff(const struct apply_config *config,
     struct plan plan = { .apply = &apply };
     int rc = 0;
 
-    if (root != NULL) {
+    if (root != nullptr) {
         root->copy = config->root;
         root->is_reused = root->is_new && config->root != 0;
         rc = config->root == 0 ? apply_create_root(&apply, root) : 0;
     }
-    if (rc == 0 && config->rollback != NULL) {
+    if (rc == 0 && config->rollback != nullptr) {
         rc = apply_reuse_places(&apply);
         rc = rc != 0 ? rc : apply_reuse_files(&apply);
     }

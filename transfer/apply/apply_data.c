@@ -34,7 +34,7 @@ static int add_clone(const struct cloning *cloning,
                      const Gabion__InodeInfo *goal,
                      struct bulk_clone *clone)
 {
-    return goal->layout != NULL
+    return goal->layout != nullptr
                ? bulk_clone(cloning->queue, goal->layout, clone)
                : -EPROTO;
 }
@@ -159,7 +159,7 @@ int apply_data(const struct apply *apply,
     if (goal->attr->ino == target.ino && goal->attr->size > WHOLE_SIZE_MAX) {
         return clone_changes(&cloning);
     }
-    return goal->layout != NULL && goal->layout->end
+    return goal->layout != nullptr && goal->layout->end
                ? add_clone(&cloning, goal, &cloning.clone)
                : clone_by_pages(&cloning, cloning.clone);
 }

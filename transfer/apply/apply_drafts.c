@@ -45,15 +45,17 @@ static void add_draft(struct batch *batch, const struct apply_step *step)
         draft->occupant = step->inode;
     } else {
         draft->name = step->name->in[DIFF_GOAL];
-        draft->occupant =
-            step->name->occupant != NULL ? step->name->occupant->inode : NULL;
+        draft->occupant = step->name->occupant != nullptr
+                              ? step->name->occupant->inode
+                              : nullptr;
     }
     batch->parents.n = batch->occupants.n = batch->goal.n;
     batch->goal.inos[i] = step->inode->ino;
     batch->parents.inos[i] =
         apply_target(batch->apply, draft->name->parent->ino);
-    batch->occupants.inos[i] =
-        draft->occupant != NULL ? draft->occupant->ino : batch->parents.inos[i];
+    batch->occupants.inos[i] = draft->occupant != nullptr
+                                   ? draft->occupant->ino
+                                   : batch->parents.inos[i];
 }
 
 static int read_properties(struct batch *batch, size_t i)
@@ -64,7 +66,7 @@ static int read_properties(struct batch *batch, size_t i)
     struct protections merge;
     int rc = -batch->goal.infos[i]->error;
 
-    if (rc == 0 && draft->occupant != NULL) {
+    if (rc == 0 && draft->occupant != nullptr) {
         rc = inspect_all(batch->reader.meta, &batch->occupants);
     }
     if (rc == 0) {
@@ -74,9 +76,9 @@ static int read_properties(struct batch *batch, size_t i)
         return rc;
     }
     occupant = batch->occupants.infos[i];
-    if (occupant != NULL &&
+    if (occupant != nullptr &&
         (occupant->error != 0 || !S_ISREG(occupant->attr->mode))) {
-        occupant = NULL;
+        occupant = nullptr;
     }
     merge = apply_protections(batch->apply, draft->inode->ino, occupant);
     merge.inherited_policy = parent->error == 0 ? parent->attr->policy : 0;
@@ -132,7 +134,7 @@ static int relink(const struct batch *batch, const struct draft *draft)
     int rc = 0;
 
     body.ino = draft->file.ino;
-    for (const struct tree_name *name = draft->name; rc == 0 && name != NULL;
+    for (const struct tree_name *name = draft->name; rc == 0 && name != nullptr;
          name = name->next) {
         struct snapshot_inode parent = { apply->goal->snapshot,
                                          { .ino = name->parent->ino } };

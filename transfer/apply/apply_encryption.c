@@ -29,12 +29,12 @@ static uint64_t entered_directory(const struct apply *apply,
     const struct tree_name *to = step->name->in[DIFF_GOAL];
     uint64_t directory;
 
-    if (to == NULL || step->phase == PHASE_DETACH ||
-        (from == NULL && step->phase != PHASE_LINKS)) {
+    if (to == nullptr || step->phase == PHASE_DETACH ||
+        (from == nullptr && step->phase != PHASE_LINKS)) {
         return 0;
     }
     directory = apply_target(apply, to->parent->ino);
-    return from != NULL && from->parent->ino == directory ? 0 : directory;
+    return from != nullptr && from->parent->ino == directory ? 0 : directory;
 }
 
 int apply_encrypt_entering(const struct apply *apply,

@@ -39,7 +39,7 @@ static const ProtobufCBinaryData *id_or_data(
 static bool has_same_extents(const Gabion__GetLayoutReply *a,
                              const Gabion__GetLayoutReply *b)
 {
-    if (a == NULL || b == NULL || !a->end || !b->end ||
+    if (a == nullptr || b == nullptr || !a->end || !b->end ||
         a->n_extent != b->n_extent) {
         return false;
     }
@@ -144,7 +144,7 @@ static bool is_match(struct match match)
     for (size_t i = 0; i < match.n_names; i++) {
         const struct diff_name *old = match.names[i]->occupant;
 
-        if (old == NULL || old->in[DIFF_GOAL] != NULL ||
+        if (old == nullptr || old->in[DIFF_GOAL] != nullptr ||
             !S_ISREG(old->inode->type) ||
             old->inode != match.names[0]->occupant->inode) {
             return false;
@@ -200,7 +200,7 @@ int apply_reuse_files(const struct apply *apply)
     for (size_t i = 0; rc == 0 && i < diff->n_names; i++) {
         struct diff_name *name = &diff->names[i];
 
-        if (name->in[DIFF_GOAL] != NULL && name->inode->is_new &&
+        if (name->in[DIFF_GOAL] != nullptr && name->inode->is_new &&
             S_ISREG(name->inode->type) &&
             (rc = ARRAY_GROW(&search.names, search.n_names)) == 0) {
             search.names[search.n_names++] = name;

@@ -31,7 +31,7 @@ static int read_properties(struct chunk *chunk,
     const struct diff_inode *inode = chunk->steps[i].inode;
     const Gabion__InodeInfo *live = chunk->live.infos[i];
     struct protections merge = apply_protections(
-        chunk->apply, inode->ino, is_created(inode) ? NULL : live);
+        chunk->apply, inode->ino, is_created(inode) ? nullptr : live);
     const Gabion__InodeInfo *parent = chunk->parents.infos[i];
     int rc = properties_read(&chunk->reader, i, wanted);
 
@@ -260,7 +260,7 @@ int apply_inodes(struct apply *apply,
         chunk.goal.inos[i] = steps[i].inode->ino;
         chunk.live.inos[i] =
             steps[i].inode->is_new ? steps[i].inode->copy : steps[i].inode->ino;
-        chunk.parents.inos[i] = name != NULL
+        chunk.parents.inos[i] = name != nullptr
                                     ? apply_target(apply, name->parent->ino)
                                     : chunk.live.inos[i];
     }
@@ -294,11 +294,11 @@ static int note_retention(struct meta_client *meta,
         Gabion__InodeInfo *info = live->infos[i];
 
         live->inos[i] = steps[i].inode->ino;
-        live->names[i] = NULL;
+        live->names[i] = nullptr;
         if (info->error != 0 || info->attr->ino != live->inos[i] ||
             inspect_is_partial(info)) {
-            gabion__inode_info__free_unpacked(info, NULL);
-            live->infos[i] = NULL;
+            gabion__inode_info__free_unpacked(info, nullptr);
+            live->infos[i] = nullptr;
         }
     }
     rc = inspect_all(meta, live);
@@ -308,7 +308,7 @@ static int note_retention(struct meta_client *meta,
         if (info->error == 0 && info->attr->is_retained) {
             steps[i].inode->is_retained = true;
             steps[i].inode->is_anchored =
-                info->retention != NULL && info->retention->anchor != 0;
+                info->retention != nullptr && info->retention->anchor != 0;
         }
     }
     return rc;
@@ -325,7 +325,7 @@ int apply_recall(const struct apply *apply,
     for (size_t i = 0; i < n; i++) {
         const struct tree_node *node = tree_find(source, steps[i].inode->ino);
 
-        if (node == NULL) { /* it has the same names in both trees */
+        if (node == nullptr) { /* it has the same names in both trees */
             node = tree_find(apply->goal, steps[i].inode->ino);
         }
         live.inos[i] = node->names->parent->ino;

@@ -28,13 +28,13 @@ static bool is_in_source(const struct diff *diff,
                          const char *text)
 {
     const struct tree_node *node = tree_find(&diff->trees[DIFF_SOURCE], ino);
-    const struct tree_name *name = node != NULL ? node->names : NULL;
+    const struct tree_name *name = node != nullptr ? node->names : nullptr;
 
-    while (name != NULL &&
+    while (name != nullptr &&
            (name->parent->ino != parent || strcmp(name->text, text) != 0)) {
         name = name->next;
     }
-    return name != NULL;
+    return name != nullptr;
 }
 
 /* A sender that could not receive a file has a symbolic link in its place. */
@@ -64,7 +64,7 @@ static void adopt(struct apply *apply,
     }
     if (inode->is_new && inode->copy == 0 &&
         (S_ISDIR(inode->type) ||
-         (live->retention != NULL && live->retention->anchor == parent))) {
+         (live->retention != nullptr && live->retention->anchor == parent))) {
         inode->copy = live->attr->ino;
         inode->is_reused = true;
         inode->is_retained = may_be_file(inode) && live->attr->is_retained;
@@ -73,8 +73,8 @@ static void adopt(struct apply *apply,
         return;
     }
     apply->totals.n_leftovers--;
-    if (name->in[DIFF_SOURCE] != NULL) {
-        name->in[DIFF_GOAL] = NULL; /* of the move, the removal remains */
+    if (name->in[DIFF_SOURCE] != nullptr) {
+        name->in[DIFF_GOAL] = nullptr; /* of the move, the removal remains */
     } else {
         name->is_reused = true;
     }
@@ -94,9 +94,9 @@ static int adopt_chunk(struct apply *apply, struct diff_name **names, size_t n)
     for (size_t i = 0; rc == 0 && i < n; i++) {
         if (live.infos[i]->error == 0 && inspect_is_partial(live.infos[i])) {
             live.inos[i] = live.infos[i]->attr->ino;
-            live.names[i] = NULL;
-            gabion__inode_info__free_unpacked(live.infos[i], NULL);
-            live.infos[i] = NULL;
+            live.names[i] = nullptr;
+            gabion__inode_info__free_unpacked(live.infos[i], nullptr);
+            live.infos[i] = nullptr;
         }
     }
     if (rc == 0) {
@@ -123,8 +123,8 @@ static int adopt_all(struct apply *apply)
         for (size_t i = 0; rc == 0 && i < diff->n_names; i++) {
             const struct tree_name *to = diff->names[i].in[DIFF_GOAL];
 
-            depth_max = MAX(depth_max, to != NULL ? to->parent->depth : 0);
-            if (to != NULL && to->parent->depth == depth &&
+            depth_max = MAX(depth_max, to != nullptr ? to->parent->depth : 0);
+            if (to != nullptr && to->parent->depth == depth &&
                 apply_target(apply, to->parent->ino) != 0) {
                 names[n++] = &diff->names[i];
             }
@@ -148,7 +148,7 @@ static int note_retained(const struct apply *apply)
         struct diff_inode *inode = diff->names[i].inode;
 
         if (may_be_file(inode) &&
-            (!inode->is_new || diff->names[i].in[DIFF_SOURCE] != NULL)) {
+            (!inode->is_new || diff->names[i].in[DIFF_SOURCE] != nullptr)) {
             steps[n++] = (struct apply_step){ .inode = inode };
         }
         if (n == PARALLEL_CHUNK_MAX || i + 1 == diff->n_names) {
@@ -161,8 +161,8 @@ static int note_retained(const struct apply *apply)
 
 static bool is_locked_move(const struct diff_name *name)
 {
-    return name->inode->is_retained && name->in[DIFF_SOURCE] != NULL &&
-           name->in[DIFF_GOAL] != NULL;
+    return name->inode->is_retained && name->in[DIFF_SOURCE] != nullptr &&
+           name->in[DIFF_GOAL] != nullptr;
 }
 
 /* A retained file moves by a link and a removal, which may leave a leftover. */
@@ -176,7 +176,7 @@ static int split_moves(struct diff *diff)
         n_moves += is_locked_move(&diff->names[i]);
     }
     names = reallocarray(diff->names, n + n_moves + 1, sizeof *names);
-    if (names == NULL) {
+    if (names == nullptr) {
         return -ENOMEM;
     }
     diff->names = names;
@@ -185,7 +185,7 @@ static int split_moves(struct diff *diff)
             names[diff->n_names++] =
                 (struct diff_name){ .inode = names[i].inode,
                                     .in[DIFF_GOAL] = names[i].in[DIFF_GOAL] };
-            names[i].in[DIFF_GOAL] = NULL;
+            names[i].in[DIFF_GOAL] = nullptr;
         }
     }
     return 0;
@@ -196,7 +196,7 @@ int apply_prepare_leftovers(struct apply *apply)
     struct diff *diff = apply->config->diff;
     int rc = note_retained(apply);
 
-    assert(apply->config->rollback == NULL); /* no name has an occupant */
+    assert(apply->config->rollback == nullptr); /* no name has an occupant */
     if (rc == 0) {
         rc = split_moves(diff);
     }
@@ -208,6 +208,6 @@ int apply_prepare_leftovers(struct apply *apply)
     for (size_t i = 0; apply->goal->root->ino == 0 && i < diff->n_names; i++) {
         diff->names[i].is_replaced = false;
     }
-    return apply->config->plan != NULL ? adopt_all(apply)
-                                       : apply_reuse_places(apply);
+    return apply->config->plan != nullptr ? adopt_all(apply)
+                                          : apply_reuse_places(apply);
 }

@@ -67,13 +67,13 @@ static int add_create_in(const struct apply *apply,
     int rc = 0;
 
     target[0] = '\0';
-    if (apply->config->plan != NULL) {
+    if (apply->config->plan != nullptr) {
         const struct stream_node *node =
             &apply->config->plan->nodes[ino_sequence(inode->ino)];
 
         goal.attr.rdev = node->rdev;
         (void)snprintf(target, sizeof target, "%s",
-                       node->target != NULL ? node->target : "");
+                       node->target != nullptr ? node->target : "");
     } else if (S_ISLNK(inode->type)) {
         rc = bulk_read_link(apply->goal->meta, goal.snapshot, goal.attr.ino,
                             target);
@@ -104,8 +104,9 @@ static bool is_new_volume(const struct apply *apply,
     const struct stream_plan *plan = apply->config->plan;
 
     return keeps_volumes(apply) && S_ISDIR(name->inode->type) &&
-           (plan != NULL ? plan->nodes[ino_sequence(name->inode->ino)].is_volume
-                         : apply_is_volume(name, DIFF_GOAL));
+           (plan != nullptr
+                ? plan->nodes[ino_sequence(name->inode->ino)].is_volume
+                : apply_is_volume(name, DIFF_GOAL));
 }
 
 /* All pointers are borrowed. */
@@ -142,7 +143,7 @@ static int create_volume(struct apply *apply,
     struct errmsg why = { "" };
     int rc;
 
-    if (path == NULL) {
+    if (path == nullptr) {
         return -ENOMEM;
     }
     (void)pthread_mutex_lock(&apply->lock);
@@ -176,7 +177,7 @@ static int revive_volume(struct apply *apply,
     struct op_queue queue = { .client = apply->config->client };
     int rc;
 
-    if (apply->config->rollback == NULL || apply->config->makes_volume) {
+    if (apply->config->rollback == nullptr || apply->config->makes_volume) {
         return -EBUSY;
     }
     LOCK_GUARD(&apply->lock);
@@ -200,7 +201,7 @@ int apply_install(const struct apply *apply,
                   const struct tree_name *name,
                   const struct diff_inode *occupant)
 {
-    if (occupant != NULL) {
+    if (occupant != nullptr) {
         body.occupant = occupant->ino;
         body.flags = occupant->is_anchored ? BULK_MANAGES_RETENTION : 0;
     }
@@ -215,7 +216,7 @@ static int add_pins(const struct apply *apply,
 {
     int rc = 0;
 
-    for (; rc == 0 && name != NULL; name = name->parent->names) {
+    for (; rc == 0 && name != nullptr; name = name->parent->names) {
         rc = bulk_change_pin(queue, goal_place(apply, name).parent,
                              GABION__PIN_CHANGE__PIN_SET);
     }
@@ -232,24 +233,24 @@ static int add_name(const struct apply *apply,
     struct bulk_publication body = { 0 };
     const struct tree_name *to = name->in[DIFF_GOAL];
     bool is_retained = name->inode->is_retained &&
-                       (!name->inode->is_new || apply->config->plan != NULL);
+                       (!name->inode->is_new || apply->config->plan != nullptr);
     int rc;
 
     body.ino = apply_target(apply, name->inode->ino);
     if (!is_retained &&
-        (name->occupant == NULL || !S_ISREG(name->inode->type))) {
-        return from != NULL
+        (name->occupant == nullptr || !S_ISREG(name->inode->type))) {
+        return from != nullptr
                    ? add_rename(queue, body.ino, *from, goal_place(apply, to))
                    : bulk_link(queue, body.ino, goal_place(apply, to));
     }
-    if (from != NULL) {
+    if (from != nullptr) {
         body.from = *from;
     }
     rc = is_retained ? add_pins(apply, queue, to) : 0;
     if (rc == 0) {
         rc = apply_install(apply, queue, body, to,
-                           name->occupant != NULL ? name->occupant->inode
-                                                  : NULL);
+                           name->occupant != nullptr ? name->occupant->inode
+                                                     : nullptr);
     }
     /* A pin may end for as long as no retained file is below it. */
     return rc == 0 && is_retained ? add_pins(apply, queue, to) : rc;
@@ -262,7 +263,7 @@ static int move_retained(const struct apply *apply,
                          const struct diff_name *name,
                          struct fs_name from)
 {
-    int rc = add_name(apply, queue, name, NULL);
+    int rc = add_name(apply, queue, name, nullptr);
 
     return rc != 0 || name->is_displaced ? rc
                                          : add_unlink(apply, queue, name, from);
@@ -299,7 +300,7 @@ static int change_name(struct apply *apply,
 
     (void)snprintf(text, sizeof text, "%s-%td", apply->config->temporary,
                    step->name - apply->config->diff->names);
-    if (to != NULL && step->inode->is_retained) {
+    if (to != nullptr && step->inode->is_retained) {
         return step->phase != PHASE_DETACH
                    ? move_retained(apply, queue, step->name, place)
                    : 0;
@@ -308,12 +309,12 @@ static int change_name(struct apply *apply,
         place = step->name->is_replaced ? parked : place;
     } else if (step->name->is_displaced) {
         return add_parked_link(apply, queue, step->inode->ino, parked);
-    } else if (to != NULL || S_ISDIR(step->inode->type)) {
+    } else if (to != nullptr || S_ISDIR(step->inode->type)) {
         return bulk_park(queue, step->inode->ino, place, parked,
                          step->name->is_vacated ? BULK_VACATES : 0);
     }
-    return to != NULL ? add_name(apply, queue, step->name, &place)
-                      : add_unlink(apply, queue, step->name, place);
+    return to != nullptr ? add_name(apply, queue, step->name, &place)
+                         : add_unlink(apply, queue, step->name, place);
 }
 
 /* The sender of a stream may lack a volume that the live tree has. */
@@ -323,10 +324,10 @@ static bool crosses_volumes(const struct apply *apply,
     const struct tree_name *from = step->name->in[DIFF_SOURCE];
     const struct tree_name *to = step->name->in[DIFF_GOAL];
 
-    return to != NULL && step->phase != PHASE_DETACH &&
-           (from != NULL || step->phase == PHASE_LINKS) &&
-           ino_realm(from != NULL ? from->parent->ino
-                                  : apply_target(apply, step->inode->ino)) !=
+    return to != nullptr && step->phase != PHASE_DETACH &&
+           (from != nullptr || step->phase == PHASE_LINKS) &&
+           ino_realm(from != nullptr ? from->parent->ino
+                                     : apply_target(apply, step->inode->ino)) !=
                ino_realm(goal_place(apply, to).parent);
 }
 
@@ -348,7 +349,7 @@ static int add_copy(struct apply *apply,
         rc = apply_drafts(apply, queue, &step, 1);
         return rc != 0 ? rc : apply_add_flags(apply, queue, &twin);
     }
-    if (step.name->occupant != NULL) {
+    if (step.name->occupant != nullptr) {
         rc = add_unlink(apply, queue, step.name->occupant, place);
     }
     rc = op_queue_finish(queue,
@@ -369,7 +370,7 @@ int apply_name(struct apply *apply,
                    : apply_failed(apply, to, -EXDEV);
     }
     queue->subject = to;
-    if (step->name->occupant != NULL && step->phase != PHASE_DETACH &&
+    if (step->name->occupant != nullptr && step->phase != PHASE_DETACH &&
         !S_ISREG(step->inode->type)) {
         int rc = add_unlink(apply, queue, step->name->occupant,
                             goal_place(apply, to));
@@ -378,7 +379,7 @@ int apply_name(struct apply *apply,
             return rc;
         }
     }
-    if (step->name->in[DIFF_SOURCE] != NULL) {
+    if (step->name->in[DIFF_SOURCE] != nullptr) {
         queue->subject = step->name->in[DIFF_SOURCE];
         return change_name(apply, queue, step);
     }
@@ -389,7 +390,7 @@ int apply_name(struct apply *apply,
         return rc != -EBUSY ? rc : create_volume(apply, step->inode, to, place);
     }
     return step->phase == PHASE_LINKS
-               ? add_name(apply, queue, step->name, NULL)
+               ? add_name(apply, queue, step->name, nullptr)
                : add_create(apply, queue, step->inode, goal_place(apply, to));
 }
 
@@ -413,7 +414,8 @@ int apply_create_root(struct apply *apply, struct diff_inode *root)
             rc = revive_volume(
                 apply, root, (struct fs_name){ config->parent, config->name });
             apply->has_temporary_root = rc == -EBUSY;
-            return rc != -EBUSY ? rc : create_volume(apply, root, NULL, place);
+            return rc != -EBUSY ? rc
+                                : create_volume(apply, root, nullptr, place);
         }
     }
     return op_queue_finish(&queue, add_create(apply, &queue, root, place));

@@ -14,7 +14,7 @@
 
 static bool is_gone_directory(const struct diff_name *name)
 {
-    return S_ISDIR(name->inode->type) && name->in[DIFF_GOAL] == NULL &&
+    return S_ISDIR(name->inode->type) && name->in[DIFF_GOAL] == nullptr &&
            !name->is_reused;
 }
 
@@ -29,7 +29,7 @@ static bool was_parked(const struct apply *apply, const struct tree_name *name)
     const char *temporary = apply->config->temporary;
     const char *unique = strrchr(temporary, '-');
 
-    assert(unique != NULL);
+    assert(unique != nullptr);
     return strncmp(name->text, temporary, (size_t)(unique + 1 - temporary)) ==
            0;
 }
@@ -57,7 +57,7 @@ static int classify(const struct apply *apply, struct diff_name *name)
     const struct diff_inode *parent =
         diff_find(apply->config->diff, from->parent->ino);
     bool is_in_replaced =
-        parent != NULL && parent->replaced != GABION__REPLACED__REPLACED_NOT;
+        parent != nullptr && parent->replaced != GABION__REPLACED__REPLACED_NOT;
 
     if (name->is_replaced || was_parked(apply, from)) {
         name->inode->replaced = GABION__REPLACED__REPLACED_ITSELF;
@@ -72,7 +72,7 @@ static int classify(const struct apply *apply, struct diff_name *name)
 int apply_find_replaced(const struct apply *apply)
 {
     const struct diff *diff = apply->config->diff;
-    struct diff_name **gone = NULL;
+    struct diff_name **gone = nullptr;
     size_t n = 0;
     int rc = 0;
 

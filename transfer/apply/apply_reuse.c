@@ -32,14 +32,14 @@ struct reuse {
 static bool is_candidate(const struct diff_name *name)
 {
     return S_ISDIR(name->inode->type) &&
-           (name->in[DIFF_SOURCE] == NULL || name->in[DIFF_GOAL] == NULL);
+           (name->in[DIFF_SOURCE] == nullptr || name->in[DIFF_GOAL] == nullptr);
 }
 
 static int64_t rank(const struct candidate *candidate)
 {
     const struct tree_name *to = candidate->name->in[DIFF_GOAL];
 
-    return to != NULL ? (int64_t)to->parent->depth : -1;
+    return to != nullptr ? (int64_t)to->parent->depth : -1;
 }
 
 /* Removed names first, and then added ones from the top down. */
@@ -82,7 +82,7 @@ static struct candidate *find_removed(const struct reuse *reuse,
             return old;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Whether a kept inode would have to move into such a volume, or take its
@@ -98,11 +98,11 @@ static bool moves_across_volumes(const struct reuse *reuse)
         const struct tree_name *to = diff->names[i].in[DIFF_GOAL];
         const struct candidate *old;
 
-        if (from == NULL || to == NULL) {
+        if (from == nullptr || to == nullptr) {
             continue;
         }
         old = find_removed(reuse, to);
-        if (old != NULL && apply_is_volume(old->name, DIFF_SOURCE) &&
+        if (old != nullptr && apply_is_volume(old->name, DIFF_SOURCE) &&
             S_ISDIR(diff->names[i].inode->type) &&
             !apply_is_volume(&diff->names[i], DIFF_GOAL)) {
             return true;
@@ -122,7 +122,7 @@ static void pair(struct reuse *reuse, struct diff_name *added)
 {
     struct candidate *old = find_removed(reuse, added->in[DIFF_GOAL]);
 
-    if (old != NULL && can_stand_for(reuse->apply, old->name, added)) {
+    if (old != nullptr && can_stand_for(reuse->apply, old->name, added)) {
         added->inode->copy = old->name->inode->ino;
         added->inode->is_reused = true;
         added->is_reused = old->name->is_reused = true;
@@ -138,7 +138,7 @@ static void pair_all(struct reuse *reuse)
     for (size_t i = 0; i < reuse->n; i++) {
         const struct tree_name *from = reuse->all[i].name->in[DIFF_SOURCE];
 
-        if (from != NULL) {
+        if (from != nullptr) {
             hash_table_insert(&reuse->removed, &reuse->all[i].link,
                               hash_place(from->parent->ino, from->text));
         } else {
@@ -174,7 +174,7 @@ static void find_occupants(struct reuse *reuse, const struct diff *diff)
     for (size_t i = 0; i < diff->n_names; i++) {
         const struct tree_name *from = diff->names[i].in[DIFF_SOURCE];
 
-        if (from != NULL && diff->names[i].is_replaced &&
+        if (from != nullptr && diff->names[i].is_replaced &&
             !S_ISDIR(diff->names[i].inode->type)) {
             reuse->all[reuse->n].name = &diff->names[i];
             hash_table_insert(&reuse->files, &reuse->all[reuse->n++].link,
@@ -182,7 +182,7 @@ static void find_occupants(struct reuse *reuse, const struct diff *diff)
         }
     }
     for (size_t i = 0; i < diff->n_names; i++) {
-        if (diff->names[i].in[DIFF_GOAL] != NULL &&
+        if (diff->names[i].in[DIFF_GOAL] != nullptr &&
             !S_ISDIR(diff->names[i].inode->type)) {
             find_occupant(reuse, &diff->names[i]);
         }
@@ -197,7 +197,7 @@ int apply_reuse_places(const struct apply *apply)
                                calloc(diff->n_names + 1, sizeof *reuse.all) };
     bool crosses;
 
-    if (reuse.all == NULL) {
+    if (reuse.all == nullptr) {
         return -ENOMEM;
     }
     for (size_t i = 0; i < diff->n_names; i++) {
@@ -210,13 +210,13 @@ int apply_reuse_places(const struct apply *apply)
     for (size_t i = 0; i < diff->n_names; i++) {
         const struct tree_name *from = diff->names[i].in[DIFF_SOURCE];
 
-        if (from != NULL &&
+        if (from != nullptr &&
             hash_table_find(&reuse.reused, hash_u64(from->parent->ino)) !=
-                NULL) {
+                nullptr) {
             diff->names[i].is_replaced = true;
         }
     }
-    if (apply->config->rollback != NULL) {
+    if (apply->config->rollback != nullptr) {
         find_occupants(&reuse, diff);
     }
     crosses = apply->config->operation == PROPERTY_AT_ROLLBACK &&

@@ -70,7 +70,7 @@ static int add_ops(const struct reversal *work,
 
 static bool has_all_extents(const Gabion__InodeInfo *info)
 {
-    return info->layout != NULL && info->layout->end;
+    return info->layout != nullptr && info->layout->end;
 }
 
 /* Errors: -E2BIG a clone might replace too many extents, and be refused */
@@ -97,7 +97,7 @@ static int revert(struct reversal *work, size_t i)
 {
     struct op_queue group = { .client = work->queue.client, .is_group = true };
     const Gabion__Attr *goal = work->goal.infos[i]->attr;
-    bool is_atomic = work->apply->config->rollback != NULL;
+    bool is_atomic = work->apply->config->rollback != nullptr;
     int rc = is_atomic                     ? check_extents(work, i)
              : goal->size > WHOLE_SIZE_MAX ? -E2BIG
                                            : 0;
@@ -136,8 +136,9 @@ static int repeat(struct reversal *work, size_t i)
 {
     int rc;
 
-    gabion__get_layout_reply__free_unpacked(work->goal.infos[i]->layout, NULL);
-    work->goal.infos[i]->layout = NULL;
+    gabion__get_layout_reply__free_unpacked(work->goal.infos[i]->layout,
+                                            nullptr);
+    work->goal.infos[i]->layout = nullptr;
     work->is_repeating = true;
     work->queue.subject = &work->steps[i];
     rc = add_ops(work, &work->queue, i);
@@ -150,7 +151,7 @@ static int conclude(struct reversal *work, size_t i)
 {
     const Gabion__Attr *goal = work->goal.infos[i]->attr;
 
-    if (work->must_repeat[i] && work->apply->config->rollback != NULL) {
+    if (work->must_repeat[i] && work->apply->config->rollback != nullptr) {
         work->steps[i].inode->is_rebuilt = true;
         return 0;
     }
@@ -167,8 +168,8 @@ int apply_revert(struct apply *apply, const struct apply_step *steps, size_t n)
         .queue = { .client = apply->config->client,
                    .failed = note_failure,
                    .context = &work,
-                   .turn =
-                       apply->config->rollback != NULL ? &apply->turn : NULL },
+                   .turn = apply->config->rollback != nullptr ? &apply->turn
+                                                              : nullptr },
         .goal = { .snapshot = apply->goal->snapshot,
                   .n_extents = FEW_EXTENTS,
                   .n = n },

@@ -63,7 +63,7 @@ int apply_revive_volume(struct op_queue *creation,
 {
     struct client *client = creation->client;
     struct tree_call call = { .rpc = bulk_rpc(client) };
-    struct fs_mutex *mutex = NULL;
+    struct fs_mutex *mutex = nullptr;
     uint64_t old = 0;
     int rc = fs_whole_lock(client, FILESYSTEM_ROOT,
                            MUTEX_SLOT + ino_realm(root), true, &mutex);

@@ -18,14 +18,14 @@ static const Gabion__Succession *next(const struct lineage *lineage,
         }
         at->index = 0;
     }
-    return NULL;
+    return nullptr;
 }
 
 static uint64_t original_of(const struct lineage *lineage, uint64_t directory)
 {
     const Gabion__Succession *step;
 
-    for (struct cursor at = { 0 }; (step = next(lineage, &at)) != NULL;) {
+    for (struct cursor at = { 0 }; (step = next(lineage, &at)) != nullptr;) {
         if (step->successor == directory) {
             return step->original;
         }
@@ -43,7 +43,7 @@ static const struct diff_inode *find_new(const struct diff *diff, uint64_t ino)
 {
     const struct diff_inode *inode = diff_find(diff, ino);
 
-    return inode != NULL && inode->is_new ? inode : NULL;
+    return inode != nullptr && inode->is_new ? inode : nullptr;
 }
 
 const struct diff_inode *lineage_find(const struct lineage *lineage,
@@ -55,19 +55,19 @@ const struct diff_inode *lineage_find(const struct lineage *lineage,
     const Gabion__Succession *step;
 
     for (struct cursor at = { 0 };
-         found == NULL && (step = next(lineage, &at)) != NULL;) {
+         found == nullptr && (step = next(lineage, &at)) != nullptr;) {
         if (step->original == original) {
             found = find_new(diff, step->successor);
         }
     }
-    return found != NULL ? found : find_new(diff, original);
+    return found != nullptr ? found : find_new(diff, original);
 }
 
 bool lineage_has_successor(const struct lineage *lineage, uint64_t directory)
 {
     const Gabion__Succession *step;
 
-    for (struct cursor at = { 0 }; (step = next(lineage, &at)) != NULL;) {
+    for (struct cursor at = { 0 }; (step = next(lineage, &at)) != nullptr;) {
         if (step->removed == directory) {
             return true;
         }
@@ -99,7 +99,7 @@ int lineage_save(struct lineage *lineage,
                  struct errmsg *msg)
 {
     Gabion__Succession *all[SNAPSHOT_SUCCESSIONS_MAX];
-    const Gabion__Snapshot *snapshot = NULL;
+    const Gabion__Snapshot *snapshot = nullptr;
     size_t n = 0;
 
     for (size_t i = 0; i < lineage->list->n_snapshot; i++) {
@@ -107,7 +107,7 @@ int lineage_save(struct lineage *lineage,
             snapshot = lineage->list->snapshot[i];
         }
     }
-    if (snapshot == NULL || lineage->n_added == 0) {
+    if (snapshot == nullptr || lineage->n_added == 0) {
         return 0;
     }
     for (; n < lineage->n_added; n++) {

@@ -25,11 +25,12 @@ struct stream_inode properties_of_attr(const Gabion__Attr *attr)
 /* Replace borrowed bytes with a copy, or after a failure with NULL. */
 static bool own(struct properties *properties, ProtobufCBinaryData *bytes)
 {
-    uint8_t *copy = bytes->len > 0 ? malloc(bytes->len) : NULL;
+    uint8_t *copy = bytes->len > 0 ? malloc(bytes->len) : nullptr;
 
-    bytes->data = copy != NULL ? memcpy(copy, bytes->data, bytes->len) : NULL;
+    bytes->data =
+        copy != nullptr ? memcpy(copy, bytes->data, bytes->len) : nullptr;
     properties->size += bytes->len;
-    return copy != NULL || bytes->len == 0;
+    return copy != nullptr || bytes->len == 0;
 }
 
 /* An inspect_xattr_cb for a `struct properties`. */
@@ -66,7 +67,7 @@ int properties_copy(const struct stream_inode *inode,
     int rc;
 
     properties->inode = *inode;
-    properties->inode.xattrs = NULL;
+    properties->inode.xattrs = nullptr;
     properties->inode.n_xattrs = 0;
     rc = own(properties, &properties->inode.annotation) ? 0 : -ENOMEM;
     rc = own(properties, &properties->inode.carried) ? rc : -ENOMEM;

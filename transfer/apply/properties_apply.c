@@ -55,7 +55,7 @@ static int remove_other_xattrs(struct op_queue *queue,
                                const struct properties_target *target,
                                const struct stream_inode *wanted)
 {
-    Gabion__GetXattrReply *present = NULL;
+    Gabion__GetXattrReply *present = nullptr;
     int rc = bulk_list_xattrs(bulk_meta(queue->client), target->ino, &present);
 
     for (size_t i = 0; rc == 0 && i < present->n_name; i++) {
@@ -64,7 +64,7 @@ static int remove_other_xattrs(struct op_queue *queue,
             rc = bulk_remove_xattr(queue, target->ino, present->name[i]);
         }
     }
-    gabion__get_xattr_reply__free_unpacked(present, NULL);
+    gabion__get_xattr_reply__free_unpacked(present, nullptr);
     return rc;
 }
 
@@ -104,12 +104,12 @@ static int annotate(struct op_queue *queue,
     int rc;
 
     if (live->attr->ino == FILESYSTEM_ROOT ||
-        (set == NULL && annotation.len + live->annotation.len == 0)) {
+        (set == nullptr && annotation.len + live->annotation.len == 0)) {
         return 0;
     }
     rc = portable_clone(&original, live->content_version, &cloned);
-    if (rc == 0 &&
-        (set != NULL || name_order_compare(&live->annotation, &cloned) != 0)) {
+    if (rc == 0 && (set != nullptr ||
+                    name_order_compare(&live->annotation, &cloned) != 0)) {
         rc = bulk_annotate(queue, live, cloned, set,
                            manages_retention ? BULK_MANAGES_RETENTION : 0);
     }
@@ -122,7 +122,7 @@ int properties_set_annotation(struct op_queue *queue,
                               ProtobufCBinaryData annotation,
                               bool manages_retention)
 {
-    return annotate(queue, live, annotation, NULL, manages_retention);
+    return annotate(queue, live, annotation, nullptr, manages_retention);
 }
 
 /* The mode of a locked version follows its grants. */
@@ -141,7 +141,7 @@ static int apply_retained(struct op_queue *queue,
         set.valid = FS_SET_MODE | FS_SET_UID | FS_SET_GID | FS_SET_MTIME;
     }
     return annotate(queue, live, wanted->annotation,
-                    set.valid != 0 ? &set : NULL, true);
+                    set.valid != 0 ? &set : nullptr, true);
 }
 
 static int apply_all(struct op_queue *queue,
@@ -151,12 +151,12 @@ static int apply_all(struct op_queue *queue,
     const Gabion__InodeInfo *live = target->live;
     uint32_t valid = FS_SET_MODE | FS_SET_UID | FS_SET_GID | FS_SET_MTIME |
                      (target->is_new ? FS_SET_ATIME : 0);
-    int rc = live != NULL
+    int rc = live != nullptr
                  ? properties_set_annotation(queue, live, wanted->annotation,
                                              target->manages_retention)
                  : 0;
 
-    if (rc == 0 && live != NULL && live->attr->has_xattrs) {
+    if (rc == 0 && live != nullptr && live->attr->has_xattrs) {
         rc = remove_other_xattrs(queue, target, wanted);
     }
     if (rc == 0) {
@@ -172,7 +172,8 @@ int properties_apply(struct op_queue *queue,
 {
     const Gabion__InodeInfo *live = target->live;
 
-    return live != NULL && S_ISREG(live->attr->mode) && live->attr->is_retained
+    return live != nullptr && S_ISREG(live->attr->mode) &&
+                   live->attr->is_retained
                ? apply_retained(queue, live, wanted)
                : apply_all(queue, target, wanted);
 }

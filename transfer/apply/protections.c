@@ -49,7 +49,7 @@ static uint32_t coding_of(const struct protections *merge, uint32_t policy)
 uint32_t protections_merge_policy(struct protections *merge, uint32_t wanted)
 {
     uint32_t present =
-        merge->present != NULL ? merge->present->attr->policy : wanted;
+        merge->present != nullptr ? merge->present->attr->policy : wanted;
     bool is_weaker = policy_least_m(coding_of(merge, present)) <
                      policy_least_m(coding_of(merge, wanted));
     uint32_t result =
@@ -120,7 +120,7 @@ static bool is_weaker_setting(enum property property,
         return a->versioning == GABION__S3__BUCKET__VERSIONING__UNVERSIONED ||
                b->versioning == GABION__S3__BUCKET__VERSIONING__ENABLED;
     case PROPERTY_OBJECT_LOCK:
-        return a->object_lock == NULL;
+        return a->object_lock == nullptr;
     default:
         return false;
     }
@@ -138,7 +138,7 @@ static ProtobufCBinaryData pack_settings(struct arena *arena,
 
     gabion__s3__bucket__init(&part);
     copy_settings(property, bucket, &part);
-    if (part.lifecycle != NULL) {
+    if (part.lifecycle != nullptr) {
         rules.rules = part.lifecycle->rules;
         rules.n_rules = part.lifecycle->n_rules;
         part.lifecycle = &rules;
@@ -185,8 +185,8 @@ static Gabion__S3__Lifecycle *common_rules(Gabion__S3__Lifecycle *present,
 {
     size_t n = 0;
 
-    if (present == NULL || old == NULL) {
-        return NULL;
+    if (present == nullptr || old == nullptr) {
+        return nullptr;
     }
     for (size_t i = 0; i < present->n_rules; i++) {
         if (has_rule(old, present->rules[i])) {
@@ -197,12 +197,12 @@ static Gabion__S3__Lifecycle *common_rules(Gabion__S3__Lifecycle *present,
         present->n_rules = n;
         present->generation++; /* ends a pass that uses the others */
     }
-    return n > 0 ? present : NULL;
+    return n > 0 ? present : nullptr;
 }
 
 static uint64_t owner_of(const Gabion__S3__Acl *acl)
 {
-    return acl != NULL ? acl->owner : 0;
+    return acl != nullptr ? acl->owner : 0;
 }
 
 /* The directory's owner and mode are part of a bucket's ACL. */
@@ -256,7 +256,7 @@ static uint32_t permissions_of(const Gabion__S3__Acl *acl,
 {
     uint32_t permissions = 0;
 
-    for (size_t i = 0; acl != NULL && i < acl->n_grant; i++) {
+    for (size_t i = 0; acl != nullptr && i < acl->n_grant; i++) {
         if (acl->grant[i]->group == grantee->group &&
             acl->grant[i]->user == grantee->user) {
             permissions |= acl->grant[i]->permission;
@@ -292,12 +292,12 @@ static Gabion__S3__Object *merge_object(struct protections *merge,
 {
     const Gabion__Attr *live = merge->present->attr;
 
-    if (old != NULL && old->acl != NULL &&
+    if (old != nullptr && old->acl != nullptr &&
         stays(merge, PROPERTY_OBJECT_ACL, false) &&
         drop_revoked(present->acl, old->acl)) {
         merge->is_kept[PROPERTY_OBJECT_ACL] = true;
         wanted->mode &= live->mode | ~(uint32_t)S_IRWXO;
-        if (old->admission != NULL) {
+        if (old->admission != nullptr) {
             old->admission->mode &= live->mode | ~(uint32_t)S_IRWXO;
         }
     }
@@ -307,10 +307,10 @@ static Gabion__S3__Object *merge_object(struct protections *merge,
     record_renew(present, (struct record_bytes){
                               live->ino, merge->present->content_version });
     present->content_version = STREAM_CONTENT_VERSION;
-    present->acl = old != NULL ? old->acl : NULL;
-    present->admission = old != NULL ? old->admission : NULL;
-    present->tags = old != NULL ? old->tags : NULL;
-    present->n_tags = old != NULL ? old->n_tags : 0;
+    present->acl = old != nullptr ? old->acl : nullptr;
+    present->admission = old != nullptr ? old->admission : nullptr;
+    present->tags = old != nullptr ? old->tags : nullptr;
+    present->n_tags = old != nullptr ? old->n_tags : 0;
     return present;
 }
 
@@ -323,12 +323,12 @@ static Gabion__S3__Annotation *unpack(struct arena *arena,
     Gabion__S3__Annotation *annotation = arena_unpack(
         arena, &gabion__s3__annotation__descriptor, bytes.data, bytes.len);
 
-    if (annotation != NULL && bytes.len == 0) {
+    if (annotation != nullptr && bytes.len == 0) {
         annotation->format = ANNOTATION_FORMAT;
     }
-    return annotation != NULL && annotation->format == ANNOTATION_FORMAT
+    return annotation != nullptr && annotation->format == ANNOTATION_FORMAT
                ? annotation
-               : NULL;
+               : nullptr;
 }
 
 static int replace_annotation(struct properties *wanted,
@@ -337,7 +337,7 @@ static int replace_annotation(struct properties *wanted,
     ProtobufCBinaryData *bytes = &wanted->inode.annotation;
     uint8_t *data = malloc(gabion__s3__annotation__get_packed_size(annotation));
 
-    if (data == NULL) {
+    if (data == nullptr) {
         return -ENOMEM;
     }
     free(bytes->data);
@@ -355,35 +355,36 @@ static int merge_annotation(struct protections *merge,
 {
     Gabion__S3__Annotation *old = unpack(arena, wanted->inode.annotation);
     const Gabion__S3__Annotation *present =
-        merge->present != NULL && merge->present->attr->ino != FILESYSTEM_ROOT
+        merge->present != nullptr &&
+                merge->present->attr->ino != FILESYSTEM_ROOT
             ? unpack(arena, merge->present->annotation)
-            : NULL;
+            : nullptr;
 
-    merge->revives_bucket = old != NULL && old->bucket != NULL;
-    if (old == NULL || present == NULL) {
+    merge->revives_bucket = old != nullptr && old->bucket != nullptr;
+    if (old == nullptr || present == nullptr) {
         return 0;
     }
-    if (present->bucket != NULL &&
+    if (present->bucket != nullptr &&
         property_rule(PROPERTY_LIFECYCLE, merge->at) ==
             PROPERTY_RULE_STRONGER) {
-        present->bucket->lifecycle =
-            common_rules(present->bucket->lifecycle,
-                         old->bucket != NULL ? old->bucket->lifecycle : NULL);
+        present->bucket->lifecycle = common_rules(
+            present->bucket->lifecycle,
+            old->bucket != nullptr ? old->bucket->lifecycle : nullptr);
     }
-    if (present->bucket != NULL && old->bucket != NULL) {
+    if (present->bucket != nullptr && old->bucket != nullptr) {
         merge_bucket(merge, arena, present->bucket, old->bucket,
                      &wanted->inode);
-    } else if (present->bucket != NULL &&
+    } else if (present->bucket != nullptr &&
                stays(merge, PROPERTY_BUCKET_POLICY, false)) {
         old->bucket = present->bucket;
         merge->is_kept[PROPERTY_BUCKET_POLICY] = true;
         keep_owner(merge->present->attr, &wanted->inode);
     }
-    if (present->object != NULL) {
+    if (present->object != nullptr) {
         old->object =
             merge_object(merge, present->object, old->object, &wanted->inode);
     }
-    return old->bucket != NULL || old->object != NULL
+    return old->bucket != nullptr || old->object != nullptr
                ? replace_annotation(wanted, old)
                : 0;
 }
@@ -391,7 +392,7 @@ static int merge_annotation(struct protections *merge,
 /* A protected inode cannot be replaced, so it passes no flags to another. */
 static void merge_flags(struct protections *merge, struct stream_inode *wanted)
 {
-    if (merge->present != NULL && merge->is_in_place &&
+    if (merge->present != nullptr && merge->is_in_place &&
         stays(merge, PROPERTY_PROTECTION, false)) {
         uint32_t added = merge->present->attr->file_flags &
                          FILE_FLAGS_PROTECTING & ~wanted->file_flags;

@@ -33,9 +33,9 @@ static int add_demand(struct check *check,
     struct demand *demand =
         HASH_ENTRY(hash_table_find(&check->demands, hash), struct demand, link);
 
-    if (demand == NULL) {
+    if (demand == nullptr) {
         demand = malloc(sizeof *demand);
-        if (demand == NULL) {
+        if (demand == nullptr) {
             return -ENOMEM;
         }
         *demand = (struct demand){ .kind = kind, .id = id };
@@ -90,7 +90,7 @@ static int count_tree(struct check *check)
     size_t n = 0;
     int rc = 0;
 
-    if (inos == NULL) {
+    if (inos == nullptr) {
         return -ENOMEM;
     }
     HASH_TABLE_FOR_EACH (link, inodes) {

@@ -59,7 +59,7 @@ static int find_successor(const struct succession *work,
         lineage_find(work->lineage, work->applied->diff, directory);
     bool is_removed = false;
     char *new_path;
-    int rc = inode != NULL ? check_removed(work, directory, &is_removed) : 0;
+    int rc = inode != nullptr ? check_removed(work, directory, &is_removed) : 0;
 
     ret_successor->ino = 0;
     if (rc != 0 || !is_removed) {
@@ -71,7 +71,7 @@ static int find_successor(const struct succession *work,
     }
     new_path = tree_name_path(tree_find(work->goal, inode->ino)->names,
                               work->applied->path);
-    if (new_path == NULL) {
+    if (new_path == nullptr) {
         return -ENOMEM;
     }
     ret_successor->ino = inode->copy;
@@ -117,7 +117,7 @@ static int move_quota(struct usage_client *client,
     *ret_wait_ms = reply.wait_ms;
     quota.id = old->id;
     quota.bytes_max = quota.files_max = 0;
-    return rc != 0 ? rc : usage_client_change(client, 0, &op, NULL);
+    return rc != 0 ? rc : usage_client_change(client, 0, &op, nullptr);
 }
 
 static int move_quotas(const struct succession *work)
@@ -125,7 +125,7 @@ static int move_quotas(const struct succession *work)
     struct usage_client client = { .rpc = work->call->rpc,
                                    .map = work->call->map,
                                    .timeout_ms = USAGE_TIMEOUT_MS };
-    Gabion__ListQuotasReply *list = NULL;
+    Gabion__ListQuotasReply *list = nullptr;
     uint32_t wait_ms = 0;
     int rc = usage_client_list_quotas(&client, false, &list);
 
@@ -142,8 +142,8 @@ static int move_quotas(const struct succession *work)
             quota->id = successor.ino;
         }
     }
-    gabion__list_quotas_reply__free_unpacked(list, NULL);
-    (void)poll(NULL, 0, (int)wait_ms); /* until the mounts obey them */
+    gabion__list_quotas_reply__free_unpacked(list, nullptr);
+    (void)poll(nullptr, 0, (int)wait_ms); /* until the mounts obey them */
     return rc;
 }
 
@@ -180,7 +180,7 @@ static int move_catalog(const struct succession *work,
                         const struct snapshot_client *client)
 {
     const Gabion__ListSnapshotsReply *snapshots = work->lineage->list;
-    Gabion__ListSnapshotsReply *list = NULL;
+    Gabion__ListSnapshotsReply *list = nullptr;
     int rc = 0;
 
     for (size_t i = snapshots->n_snapshot; rc == 0 && i-- > 0;) {
@@ -224,7 +224,7 @@ static int copy_rule(const struct succession *work,
 
 static int copy_rules(const struct succession *work)
 {
-    struct trash_pages rules = { NULL, 0 };
+    struct trash_pages rules = { nullptr, 0 };
     struct trash_view view;
     int rc = trash_view_open(&view, work->call, work->msg);
 
@@ -290,7 +290,7 @@ static int attempt(const struct succession *work)
 {
     const struct snapshot_client client = { .rpc = work->call->rpc,
                                             .map = work->call->map };
-    Gabion__ListSnapshotsReply *list = NULL;
+    Gabion__ListSnapshotsReply *list = nullptr;
     int rc = snapshot_client_list(&client, false, &list, work->msg);
 
     work->lineage->list = list;

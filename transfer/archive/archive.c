@@ -24,7 +24,7 @@ static struct backup *find_id(const struct archive *archive,
             return &archive->backups[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static unsigned file_of(const char *suffix)
@@ -49,12 +49,12 @@ static int note_file(void *context, const char *name, uint64_t size)
     struct backup *backup;
 
     (void)size;
-    if (suffix == NULL || file_of(suffix) == 0 || id.number == 0 ||
+    if (suffix == nullptr || file_of(suffix) == 0 || id.number == 0 ||
         id.number > INT32_MAX) {
         return 0;
     }
     backup = find_id(archive, id);
-    if (backup == NULL) {
+    if (backup == nullptr) {
         if (archive->n_backups == BACKUPS_MAX ||
             ARRAY_GROW(&archive->backups, archive->n_backups) != 0) {
             return -ENOMEM;
@@ -110,7 +110,7 @@ void archive_link_chains(struct archive *archive)
         struct backup *base = find_id(archive, backup->manifest.base);
 
         backup->base = base;
-        if (base != NULL && !backup_is_finished(base)) {
+        if (base != nullptr && !backup_is_finished(base)) {
             base->state = BACKUP_DAMAGED;
         }
         if (backup->state != BACKUP_COMPLETE) {
@@ -118,7 +118,7 @@ void archive_link_chains(struct archive *archive)
         }
         if (backup->manifest.base.number == 0) {
             backup->chain_length = 1;
-        } else if (base != NULL && base->chain_length > 0) {
+        } else if (base != nullptr && base->chain_length > 0) {
             backup->chain_length = base->chain_length + 1;
         }
     }
@@ -173,12 +173,12 @@ void backup_print_snapshot(const struct backup *backup, FILE *file)
 static bool is_listed_as(const struct backup *backup, const char *text)
 {
     size_t length = strlen(text);
-    char *listed = NULL;
+    char *listed = nullptr;
     size_t size = 0;
     FILE *file = open_memstream(&listed, &size);
     bool is_equal;
 
-    if (file == NULL) {
+    if (file == nullptr) {
         return false;
     }
     backup_print_snapshot(backup, file);
@@ -192,7 +192,7 @@ static bool is_listed_as(const struct backup *backup, const char *text)
 /* Neither an id nor the name of a snapshot has an '@'. */
 static bool is_called(const struct backup *backup, const char *name)
 {
-    if (strchr(name, '@') != NULL) {
+    if (strchr(name, '@') != nullptr) {
         return backup->manifest.origin != 0 && is_listed_as(backup, name);
     }
     return strcmp(name, backup->manifest.name) == 0 ||
@@ -208,15 +208,15 @@ int archive_find(const struct archive *archive,
         struct backup *backup = &archive->backups[i];
 
         if (backup_is_finished(backup) &&
-            (name == NULL || is_called(backup, name))) {
+            (name == nullptr || is_called(backup, name))) {
             *ret_backup = backup;
             return 0;
         }
     }
-    if (name != NULL && *archive->refusal.text != '\0') {
+    if (name != nullptr && *archive->refusal.text != '\0') {
         errmsg_set(msg, "no backup of '%s' can be read now: %s", name,
                    archive->refusal.text);
-    } else if (name != NULL) {
+    } else if (name != nullptr) {
         errmsg_set(
             msg,
             "%s has no backup of a snapshot '%s': see gabion verify --list",
@@ -252,7 +252,7 @@ struct backup *archive_newest_complete(const struct archive *archive)
             return &archive->backups[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 struct backup *archive_chain_member(struct backup *last, size_t index)
@@ -321,7 +321,7 @@ int archive_check_chain(const struct archive *archive,
 {
     struct backup_id id = backup->manifest.id;
 
-    while (backup != NULL && backup->state == BACKUP_COMPLETE) {
+    while (backup != nullptr && backup->state == BACKUP_COMPLETE) {
         int rc = archive_check_parts(archive, backup, msg);
 
         id = backup->manifest.base;
@@ -330,14 +330,14 @@ int archive_check_chain(const struct archive *archive,
         }
         backup = backup->base;
     }
-    if (backup != NULL && backup->state == BACKUP_UNAVAILABLE) {
+    if (backup != nullptr && backup->state == BACKUP_UNAVAILABLE) {
         errmsg_set(msg, "the backup %s cannot be read now: %s",
                    manifest_name(id, "").text, archive->refusal.text);
         return -ENOMEDIUM;
     }
     errmsg_set(msg, "%s/%s is %s", archive->store->location,
                manifest_name(id, MANIFEST_COMPLETE).text,
-               backup != NULL && (backup->files & BACKUP_HAS_MANIFEST) != 0
+               backup != nullptr && (backup->files & BACKUP_HAS_MANIFEST) != 0
                    ? "damaged"
                    : "missing");
     return -EBADMSG;

@@ -5,7 +5,7 @@
 /* A chain is identified by the manifest_rank() of its first backup. */
 static uint64_t chain_of(const struct backup *backup)
 {
-    while (backup->base != NULL) {
+    while (backup->base != nullptr) {
         backup = backup->base;
     }
     return manifest_rank(backup->manifest.id);
@@ -31,7 +31,7 @@ bool archive_damage_has(const Gabion__BackupReport *verified,
 {
     uint64_t chain = chain_of(backup);
 
-    if (verified == NULL) {
+    if (verified == nullptr) {
         return false;
     }
     for (size_t i = 0; i < verified->n_damaged_chain; i++) {

@@ -20,7 +20,7 @@ int archive_hold_only(const struct snapshot_client *cluster,
                       const Gabion__Snapshot *b,
                       struct errmsg *msg)
 {
-    Gabion__ListSnapshotsReply *list = NULL;
+    Gabion__ListSnapshotsReply *list = nullptr;
     char hold[NAME_MAX + 1];
     int rc = snapshot_client_list(cluster, false, &list, msg);
 
@@ -28,7 +28,7 @@ int archive_hold_only(const struct snapshot_client *cluster,
     for (size_t i = 0; rc == 0 && i < list->n_snapshot; i++) {
         uint64_t id = list->snapshot[i]->id;
         bool is_wanted =
-            (a != NULL && a->id == id) || (b != NULL && b->id == id);
+            (a != nullptr && a->id == id) || (b != nullptr && b->id == id);
 
         if (is_wanted == archive_hold_is_set(list->snapshot[i], name)) {
             continue;
@@ -40,7 +40,7 @@ int archive_hold_only(const struct snapshot_client *cluster,
                                   ? GABION__SNAPSHOT_ACTION__SNAPSHOT_HOLD
                                   : GABION__SNAPSHOT_ACTION__SNAPSHOT_RELEASE,
                     .id = id, .name = hold),
-            NULL, msg);
+            nullptr, msg);
     }
     snapshot_list_free(list);
     return rc;

@@ -26,7 +26,7 @@ static int sweep_file(void *context, const char *name, uint64_t size)
     char path[PATH_MAX];
 
     (void)size;
-    if (manifest_parse_name(name, &part) == NULL ||
+    if (manifest_parse_name(name, &part) == nullptr ||
         (sweep->keeps_parts && manifest_has_part(manifest, name))) {
         sweep->has_other_files = true;
         return 0;
@@ -122,7 +122,7 @@ static void keep_base(const struct archive *archive, size_t index, bool *keeps)
 {
     const struct backup *backup = &archive->backups[index];
 
-    if (backup->base != NULL) {
+    if (backup->base != nullptr) {
         keeps[backup->base - archive->backups] = true;
     } else if (backup_is_finished(backup) && backup->state != BACKUP_COMPLETE) {
         for (size_t i = 0; i < index; i++) {
@@ -137,7 +137,7 @@ static int choose_kept(struct archive *archive,
                        struct errmsg *msg)
 {
     size_t n_intact = 0;
-    const struct manifest *oldest = NULL; /* of those, which are all kept */
+    const struct manifest *oldest = nullptr; /* of those, which are all kept */
 
     for (size_t i = archive->n_backups; i-- > 0;) {
         struct backup *backup = &archive->backups[i];
@@ -192,7 +192,7 @@ int archive_prune(struct archive *archive,
 {
     bool *keeps = calloc(archive->n_backups + 1, sizeof *keeps);
     int rc =
-        keeps != NULL ? choose_kept(archive, pruning, keeps, msg) : -ENOMEM;
+        keeps != nullptr ? choose_kept(archive, pruning, keeps, msg) : -ENOMEM;
     int failure = 0;
 
     for (size_t i = archive->n_backups; rc == 0 && i-- > 0;) {

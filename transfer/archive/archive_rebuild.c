@@ -22,7 +22,7 @@ static int note_part(void *context, const char *name, uint64_t size)
     struct backup_id part;
     const char *suffix = manifest_parse_name(name, &part);
 
-    if (suffix == NULL || *suffix != '\0' || part.number >= PARTS_MAX) {
+    if (suffix == nullptr || *suffix != '\0' || part.number >= PARTS_MAX) {
         return 0;
     }
     if (ARRAY_GROW(&listing->ranks, listing->n_ranks) != 0) {

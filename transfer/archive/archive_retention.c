@@ -37,7 +37,7 @@ static struct archive_retention decode(const char *line)
     retention.source = strtoull(line, &next, 16);
     retention.n_kept = strtoul(next, &next, 10);
     retention.spared_number = (uint32_t)strtoul(next, &next, 10);
-    retention.spared_until_ms = strtoll(next, NULL, 10);
+    retention.spared_until_ms = strtoll(next, nullptr, 10);
     return strcmp(encode(&retention).text, line) == 0
                ? retention
                : (struct archive_retention){ 0 };

@@ -35,19 +35,19 @@ struct sender {
 static const Gabion__Snapshot *snapshot_of(const struct sender *sender,
                                            const struct backup *backup)
 {
-    for (size_t i = 0; backup != NULL && i < sender->list->n_snapshot; i++) {
+    for (size_t i = 0; backup != nullptr && i < sender->list->n_snapshot; i++) {
         if (send_origin(sender->list->snapshot[i],
                         sender->config->send->root) ==
             backup->manifest.origin) {
             return sender->list->snapshot[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static bool is_same(const Gabion__Snapshot *a, const Gabion__Snapshot *b)
 {
-    return a != NULL && b != NULL && a->id == b->id;
+    return a != nullptr && b != nullptr && a->id == b->id;
 }
 
 static void warn(const struct sender *sender, const char *what, const char *why)
@@ -67,8 +67,8 @@ static void hold_only(const struct sender *sender,
     int rc = archive_hold_only(config->cluster, config->hold, a, b, &why);
 
     if (rc == 0) {
-        rc = archive_hold_only(config->cluster, sender->old_hold, NULL, NULL,
-                               &why);
+        rc = archive_hold_only(config->cluster, sender->old_hold, nullptr,
+                               nullptr, &why);
     }
     if (rc != 0) {
         warn(sender, "cannot hold the base of the next backup", why.text);
@@ -89,7 +89,7 @@ static int reload(struct sender *sender)
     }
     is_expected =
         archive_rotation_expect(&sender->archive, config->job->stored);
-    if (sender->list == NULL) { /* this run has changed nothing yet */
+    if (sender->list == nullptr) { /* this run has changed nothing yet */
         result->was_set_back = !is_expected;
         result->n_others = archive_rotation_update(
             &sender->archive, config->job->stored, result->others);
@@ -130,7 +130,7 @@ static int check_succession(const struct sender *sender)
     const Gabion__Snapshot *snapshot = snapshot_of(sender, newest);
     const char *location = sender->config->store->location;
 
-    if (newest != NULL && newest->manifest.key_id != sender->key_id &&
+    if (newest != nullptr && newest->manifest.key_id != sender->key_id &&
         !sender->config->is_full) {
         errmsg_set(sender->msg,
                    "the backups in %s %s, or add --full to change that",
@@ -140,7 +140,7 @@ static int check_succession(const struct sender *sender)
                        : "are not encrypted: omit --key-file");
         return -ENOKEY;
     }
-    if (snapshot != NULL && snapshot->number > send->snapshot->number &&
+    if (snapshot != nullptr && snapshot->number > send->snapshot->number &&
         !sender->config->is_full) {
         errmsg_set(sender->msg,
                    "%s already has the newer snapshot %s: add --full to store "
@@ -159,12 +159,12 @@ static int write_backup(struct sender *sender,
     const uint64_t size_before = backup->manifest.size;
     struct send_config send = *sender->config->send;
     const struct archive_source source = source_of(sender);
-    const struct backup *last = backup->base != NULL
+    const struct backup *last = backup->base != nullptr
                                     ? backup->base
                                     : archive_newest_complete(&sender->archive);
     /* Even if it is no base, it proves whose the archive is. */
     const Gabion__Snapshot *previous =
-        last != NULL ? archive_source_snapshot(&source, last) : NULL;
+        last != nullptr ? archive_source_snapshot(&source, last) : nullptr;
     struct send_totals totals;
     struct part_writer *writer;
     int rc = part_writer_new(&sender->archive, backup,
@@ -174,10 +174,10 @@ static int write_backup(struct sender *sender,
         return rc;
     }
     part_writer_attach(writer, &send);
-    send.key = send.key != NULL ? &sender->key : NULL;
+    send.key = send.key != nullptr ? &sender->key : nullptr;
     send.snapshot = snapshot;
     send.base = snapshot_of(sender, backup->base);
-    send.mark = *mark.text != '\0' ? &mark : NULL;
+    send.mark = *mark.text != '\0' ? &mark : nullptr;
     hold_only(sender, snapshot, previous);
     rc = send_stream(&send, &totals, sender->msg);
     if (rc == 0) {
@@ -186,7 +186,7 @@ static int write_backup(struct sender *sender,
     part_writer_free(writer);
     sender->result->sent_size += backup->manifest.size - size_before;
     if (rc != 0 && backup->manifest.size == 0) {
-        hold_only(sender, previous, NULL);
+        hold_only(sender, previous, nullptr);
     } else if (rc != 0 && rc != -ESTALE &&
                *backup->manifest.mark.text != '\0') {
         const struct errmsg why = *sender->msg;
@@ -207,11 +207,11 @@ static bool can_resume(const struct sender *sender, const struct backup *backup)
         *backup->manifest.mark.text == '\0' ||
         (backup->manifest.source != 0 &&
          backup->manifest.source != sender->source) ||
-        backup->manifest.key_id != sender->key_id || snapshot == NULL ||
-        (base == NULL && backup->manifest.base.number != 0)) {
+        backup->manifest.key_id != sender->key_id || snapshot == nullptr ||
+        (base == nullptr && backup->manifest.base.number != 0)) {
         return false;
     }
-    if (sender->config->is_full || send->base != NULL) {
+    if (sender->config->is_full || send->base != nullptr) {
         return is_same(snapshot, send->snapshot) &&
                (base == send->base || is_same(base, send->base));
     }
@@ -223,7 +223,7 @@ static struct backup *last_backup(const struct sender *sender)
     const struct archive *archive = &sender->archive;
 
     return archive->n_backups > 0 ? &archive->backups[archive->n_backups - 1]
-                                  : NULL;
+                                  : nullptr;
 }
 
 /* An older snapshot is finished too. Otherwise a nightly job could never
@@ -238,12 +238,12 @@ static int resume(struct sender *sender)
     int failure;
     int rc;
 
-    if (backup == NULL || !can_resume(sender, backup)) {
+    if (backup == nullptr || !can_resume(sender, backup)) {
         return 0;
     }
     size_before = backup->manifest.size;
     rc = archive_check_parts(&sender->archive, backup, sender->msg);
-    if (rc == 0 && backup->base != NULL) {
+    if (rc == 0 && backup->base != nullptr) {
         rc = archive_check_chain(&sender->archive, backup->base, sender->msg);
     }
     failure = rc != 0 ? rc : write_backup(sender, backup, snapshot);
@@ -259,7 +259,7 @@ static int resume(struct sender *sender)
     backup = last_backup(sender);
     if (failure != -EBADMSG && failure != -ESTALE && failure != -ENOMEDIUM &&
         (is_same(snapshot, sender->config->send->snapshot) ||
-         (backup != NULL && backup->manifest.size > size_before))) {
+         (backup != nullptr && backup->manifest.size > size_before))) {
         *sender->msg = why;
         return failure;
     }
@@ -295,11 +295,11 @@ static int find_base(struct sender *sender, struct backup **ret_base)
         const Gabion__Snapshot *snapshot = snapshot_of(sender, backup);
         int rc;
 
-        if (snapshot == NULL || backup->state != BACKUP_COMPLETE ||
+        if (snapshot == nullptr || backup->state != BACKUP_COMPLETE ||
             snapshot->number > send->snapshot->number ||
             backup->manifest.key_id != sender->key_id ||
             !can_build_on(sender, backup) ||
-            (send->base != NULL && !is_same(snapshot, send->base) &&
+            (send->base != nullptr && !is_same(snapshot, send->base) &&
              !is_same(snapshot, send->snapshot))) {
             continue;
         }
@@ -312,12 +312,12 @@ static int find_base(struct sender *sender, struct backup **ret_base)
              rc == -EBADMSG ? "skipping a damaged backup" : "skipping a backup",
              sender->msg->text);
     }
-    if (send->base != NULL) {
+    if (send->base != nullptr) {
         errmsg_set(sender->msg, "%s has no usable backup of %s: omit --since",
                    sender->config->store->location, send->base->name);
         return -ENOENT;
     }
-    if (archive_newest_complete(&sender->archive) != NULL) {
+    if (archive_newest_complete(&sender->archive) != nullptr) {
         warn(sender, "starting a full backup",
              "no intact backup with the same key has its snapshot in the "
              "cluster");
@@ -332,7 +332,7 @@ static void note_result(struct sender *sender, const struct backup *backup)
     sender->result->created_ms = backup->manifest.created_ms;
     sender->result->n_unreadable = backup->manifest.n_unreadable;
     sender->result->size = backup->manifest.size;
-    if (backup->base != NULL) {
+    if (backup->base != nullptr) {
         memcpy(sender->result->base, backup->base->manifest.name,
                sizeof sender->result->base);
     }
@@ -348,7 +348,7 @@ static int confirm(struct sender *sender, struct backup_id id)
     if (rc != 0) {
         return rc;
     }
-    if (archive_find(&sender->archive, name.text, &backup, NULL) != 0) {
+    if (archive_find(&sender->archive, name.text, &backup, nullptr) != 0) {
         errmsg_set(sender->msg,
                    "%s has accepted %s" MANIFEST_COMPLETE
                    ", but does not list it: run the command again",
@@ -376,7 +376,7 @@ static int check_mirrors(const struct archive_send_config *config,
         const struct diff_root root = { config->send->snapshot->number,
                                         schedule->directory, S_IFDIR };
 
-        if (schedule->mirror != NULL) {
+        if (schedule->mirror != nullptr) {
             rc = receive_lost_is_marked(bulk_meta(config->send->client), root,
                                         has_losses);
             rc = rc == -ENOENT || rc == -EXDEV ? 0 : rc;
@@ -395,7 +395,7 @@ static int note_placeholders(const struct sender *sender,
                                     S_IFDIR };
     struct receive_lost lost = { 0 };
     FILE *warnings = sender->config->warnings;
-    uint64_t *inos = NULL;
+    uint64_t *inos = nullptr;
     size_t n = 0;
     int rc = check_mirrors(sender->config, &lost.is_suspected);
 
@@ -437,7 +437,7 @@ static int add_backup(struct sender *sender, struct backup *base)
     if (archive->n_backups > 0) {
         manifest->id.number += last_backup(sender)->manifest.id.number;
     }
-    if (base != NULL) {
+    if (base != nullptr) {
         manifest->base = base->manifest.id;
     }
     manifest->origin = send_origin(snapshot, send->root);
@@ -463,7 +463,7 @@ static int add_backup(struct sender *sender, struct backup *base)
 static int store_snapshot(struct sender *sender)
 {
     const struct archive_send_config *config = sender->config;
-    struct backup *base = NULL;
+    struct backup *base = nullptr;
     int rc = resume(sender);
 
     if (rc == 0 && (!config->is_full || sender->result->has_resumed)) {
@@ -472,20 +472,20 @@ static int store_snapshot(struct sender *sender)
     if (rc != 0) {
         return rc;
     }
-    if (config->send->base == NULL && base != NULL &&
+    if (config->send->base == nullptr && base != nullptr &&
         archive_damage_has(config->verified, &sender->archive, base)) {
         warn(sender, "starting a full backup",
              "gabion verify has found damage in the newest backups");
-        base = NULL;
+        base = nullptr;
     }
-    if (base != NULL &&
+    if (base != nullptr &&
         is_same(snapshot_of(sender, base), config->send->snapshot)) {
         note_result(sender, base);
         return 0;
     }
-    if (base != NULL && config->send->base == NULL && config->n_kept > 0 &&
-        base->chain_length >= config->n_kept) {
-        base = NULL;
+    if (base != nullptr && config->send->base == nullptr &&
+        config->n_kept > 0 && base->chain_length >= config->n_kept) {
+        base = nullptr;
     }
     return add_backup(sender, base);
 }
@@ -496,7 +496,7 @@ static int find_spared(const struct sender *sender,
                        struct errmsg *msg)
 {
     const struct archive_send_config *config = sender->config;
-    Gabion__ListSnapshotsReply *list = NULL;
+    Gabion__ListSnapshotsReply *list = nullptr;
     int64_t expiry_ns = 0;
     int rc = snapshot_client_list(config->cluster, true, &list, msg);
 
@@ -545,9 +545,9 @@ static int choose_key(struct sender *sender)
     struct manifest_key_ids ids;
     int rc = manifest_key_ids(key, &ids);
 
-    if (rc == 0 && key != NULL) {
+    if (rc == 0 && key != nullptr) {
         bool is_former = key->has_former && !sender->config->is_full &&
-                         newest != NULL &&
+                         newest != nullptr &&
                          newest->manifest.key_id == ids.former;
 
         memcpy(sender->key.bytes, is_former ? key->former_bytes : key->bytes,
@@ -585,7 +585,7 @@ static int update_archive(struct sender *sender)
     if (rc != 0) {
         return rc;
     }
-    hold_only(sender, config->send->snapshot, NULL);
+    hold_only(sender, config->send->snapshot, nullptr);
     rc = prune(sender, &why);
     if (rc == -EACCES && config->n_kept == 0) {
         return 0; /* the keys deliberately cannot delete */

@@ -41,7 +41,7 @@ const Gabion__Snapshot *archive_source_snapshot(
             return snapshot;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* A directory that was restored from an older backup takes the archive over.
@@ -61,7 +61,7 @@ static bool is_heir(const struct archive_source *source,
             return false;
         }
         is_restored =
-            is_restored || archive_source_snapshot(source, backup) != NULL;
+            is_restored || archive_source_snapshot(source, backup) != nullptr;
     }
     return is_restored;
 }
@@ -84,7 +84,7 @@ int archive_source_check(const struct archive_source *source,
     const Gabion__BackupJob *job = source->job;
     struct backup *last;
 
-    if (archive_find(archive, NULL, &last, NULL) != 0) {
+    if (archive_find(archive, nullptr, &last, nullptr) != 0) {
         return job->stored->backup != 0
                    ? archive_source_refuse_vanished(job, msg)
                    : 0;
@@ -93,13 +93,13 @@ int archive_source_check(const struct archive_source *source,
         is_own(source, job->source)) {
         return 0; /* also if its manifest is unreadable */
     }
-    if (newest == NULL) {
+    if (newest == nullptr) {
         errmsg_set(msg,
                    "no manifest in %s can be read, so the source of its "
                    "backups is unknown: see gabion verify, or add --adopt once",
                    job->location);
     } else if (is_own(source, newest->manifest.source) ||
-               archive_source_snapshot(source, newest) != NULL ||
+               archive_source_snapshot(source, newest) != nullptr ||
                is_heir(source, archive)) {
         return 0;
     } else if (strcmp(newest->manifest.path, source->path) != 0) {

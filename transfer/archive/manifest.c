@@ -59,11 +59,11 @@ const char *manifest_parse_name(const char *name, struct backup_id *ret_id)
     char *end;
 
     ret_id->number = (uint32_t)strtoul(name, &end, 10);
-    ret_id->random = *end == '-' ? (uint32_t)strtoul(end + 1, NULL, 16) : 0;
+    ret_id->random = *end == '-' ? (uint32_t)strtoul(end + 1, nullptr, 16) : 0;
     printed = manifest_name(*ret_id, "");
     return strncmp(name, printed.text, strlen(printed.text)) == 0
                ? name + strlen(printed.text)
-               : NULL;
+               : nullptr;
 }
 
 uint32_t manifest_n_parts(const struct manifest *manifest)
@@ -75,7 +75,7 @@ bool manifest_has_part(const struct manifest *manifest, const char *name)
 {
     struct backup_id part;
 
-    return manifest_parse_name(name, &part) != NULL &&
+    return manifest_parse_name(name, &part) != nullptr &&
            part.number < manifest_n_parts(manifest) &&
            strcmp(name, store_last_component(
                             manifest_part_name(manifest, part.number).text)) ==
@@ -112,7 +112,7 @@ int manifest_add_part(struct manifest *manifest, uint32_t random, size_t size)
 bool manifest_is_unreadable(const struct manifest *manifest, uint64_t ino)
 {
     return SEARCH(manifest->unreadable, manifest->n_unreadable, by_u64, ino) !=
-           NULL;
+           nullptr;
 }
 
 int manifest_add_unreadable(struct manifest *manifest, uint64_t ino)
@@ -153,7 +153,7 @@ int manifest_key_ids(const struct stream_key *key,
     int rc;
 
     *ret_ids = (struct manifest_key_ids){ 0 };
-    if (key == NULL) {
+    if (key == nullptr) {
         return 0;
     }
     rc = fingerprint(key->bytes, &ret_ids->current);
@@ -211,12 +211,12 @@ int manifest_encode(const struct manifest *manifest, char **ret_text)
 {
     uint8_t hash[DIGEST_SHA256_SIZE] = { 0 };
     char hex[ENCODING_HEX_SIZE(sizeof hash)];
-    char *text = NULL;
+    char *text = nullptr;
     size_t size = 0;
     FILE *file = open_memstream(&text, &size);
     bool is_complete;
 
-    if (file == NULL) {
+    if (file == nullptr) {
         return -ENOMEM;
     }
     print_fields(manifest, file);
@@ -225,7 +225,7 @@ int manifest_encode(const struct manifest *manifest, char **ret_text)
     encoding_to_hex(hash, sizeof hash, hex);
     print_text("sha256", hex, file);
     is_complete = is_complete && ferror(file) == 0;
-    if (fclose(file) != 0 || !is_complete || text == NULL) {
+    if (fclose(file) != 0 || !is_complete || text == nullptr) {
         free(text);
         return -ENOMEM;
     }
@@ -239,7 +239,7 @@ int manifest_put(const struct manifest *manifest,
                  struct errmsg *msg)
 {
     struct store_buffer file = { 0 };
-    char *text = NULL;
+    char *text = nullptr;
     int rc = manifest_encode(manifest, &text);
 
     for (int copy = 0; rc == 0 && copy < 2; copy++) {
@@ -269,7 +269,7 @@ static int parse_run(struct manifest *manifest, char *value)
     struct manifest_run run;
 
     run.random = (uint32_t)strtoul(value, &value, 16);
-    run.end = (uint32_t)strtoul(value, NULL, 10);
+    run.end = (uint32_t)strtoul(value, nullptr, 10);
     return run.end > manifest_n_parts(manifest) &&
                    manifest->n_runs < MANIFEST_RUNS_MAX
                ? add_run(manifest, run)
@@ -281,11 +281,11 @@ static int parse_line(struct manifest *manifest, char *value)
     const char *key = strsep(&value, " ");
     int rc = 0;
 
-    if (value == NULL) {
+    if (value == nullptr) {
         return 0;
     }
     if (strcmp(key, MAGIC) == 0) {
-        rc = strtoull(value, NULL, 10) > VERSION ? -EPROTONOSUPPORT : 0;
+        rc = strtoull(value, nullptr, 10) > VERSION ? -EPROTONOSUPPORT : 0;
     } else if (strcmp(key, "id") == 0) {
         (void)manifest_parse_name(value, &manifest->id);
     } else if (strcmp(key, "base") == 0) {
@@ -295,17 +295,17 @@ static int parse_line(struct manifest *manifest, char *value)
     } else if (strcmp(key, "snapshot") == 0) {
         rc = parse_text(value, sizeof manifest->name, manifest->name);
     } else if (strcmp(key, "created") == 0) {
-        manifest->created_ms = strtoll(value, NULL, 10);
+        manifest->created_ms = strtoll(value, nullptr, 10);
     } else if (strcmp(key, "origin") == 0) {
-        manifest->origin = strtoull(value, NULL, 16);
+        manifest->origin = strtoull(value, nullptr, 16);
     } else if (strcmp(key, "source") == 0) {
-        manifest->source = strtoull(value, NULL, 16);
+        manifest->source = strtoull(value, nullptr, 16);
     } else if (strcmp(key, "unreadable") == 0) {
-        rc = manifest_add_unreadable(manifest, strtoull(value, NULL, 16));
+        rc = manifest_add_unreadable(manifest, strtoull(value, nullptr, 16));
     } else if (strcmp(key, "key") == 0) {
-        manifest->key_id = strtoull(value, NULL, 16);
+        manifest->key_id = strtoull(value, nullptr, 16);
     } else if (strcmp(key, "size") == 0) {
-        manifest->size = strtoull(value, NULL, 10);
+        manifest->size = strtoull(value, nullptr, 10);
     } else if (strcmp(key, "run") == 0) {
         rc = parse_run(manifest, value);
     } else if (strcmp(key, "mark") == 0) {
@@ -320,11 +320,11 @@ int manifest_decode(const void *data,
 {
     char *copy = strndup(size > 0 ? data : "", size);
     char *rest = copy;
-    char *printed = NULL;
-    int rc = copy != NULL ? 0 : -ENOMEM;
+    char *printed = nullptr;
+    int rc = copy != nullptr ? 0 : -ENOMEM;
 
     memset(ret_manifest, 0, sizeof *ret_manifest);
-    while (rc == 0 && rest != NULL) {
+    while (rc == 0 && rest != nullptr) {
         rc = parse_line(ret_manifest, strsep(&rest, "\n"));
     }
     if (rc == 0) {

@@ -18,7 +18,7 @@ static int note_size(void *context, const char *name, uint64_t size)
     struct backup_id part;
 
     if (manifest_has_part(reader->manifest, name) &&
-        manifest_parse_name(name, &part) != NULL &&
+        manifest_parse_name(name, &part) != nullptr &&
         size <= STORE_FILE_SIZE_MAX) {
         reader->starts[part.number + 1] = size;
     }
@@ -32,7 +32,7 @@ static int list_parts(struct part_reader *reader, struct errmsg *msg)
     int rc;
 
     reader->starts = calloc(n_parts + 1, sizeof *reader->starts);
-    if (reader->starts == NULL) {
+    if (reader->starts == nullptr) {
         return -ENOMEM;
     }
     rc = reader->store->list(reader->store,
@@ -200,7 +200,7 @@ static int read_bytes(void *context,
         .size = MIN(size, reader->manifest->size - reader->counted_size)
     };
 
-    if (reader->is_interrupted != NULL && reader->is_interrupted()) {
+    if (reader->is_interrupted != nullptr && reader->is_interrupted()) {
         errmsg_set(msg, "interrupted");
         return -EINTR;
     }
@@ -219,7 +219,7 @@ static int read_bytes(void *context,
                n);
     }
     reader->counted_size += amount.size;
-    if (reader->meter != NULL) {
+    if (reader->meter != nullptr) {
         meter_add(reader->meter, amount);
     }
     return 0;
@@ -230,7 +230,7 @@ static bool is_header_of(const struct stream_header *header,
 {
     return header->origin == backup->manifest.origin &&
            header->base_origin ==
-               (backup->base != NULL ? backup->base->manifest.origin : 0) &&
+               (backup->base != nullptr ? backup->base->manifest.origin : 0) &&
            header->is_encrypted == (backup->manifest.key_id != 0) &&
            strcmp(header->name, backup->manifest.name) == 0 &&
            header->start.node == 0 && header->start.offset == 0;
@@ -242,7 +242,7 @@ int part_reader_open_parts(struct part_reader *reader,
 {
     int rc;
 
-    assert(reader->manifest == NULL);
+    assert(reader->manifest == nullptr);
     reader->manifest = manifest;
     reader->job = (struct part_job){ .run = fetch, .context = reader };
     reader->streak = reader->is_selective ? 0 : STREAK_FULL;
@@ -290,8 +290,8 @@ int part_reader_close(struct part_reader *reader, int rc, struct errmsg *msg)
 {
     struct stream_damage damage = { 0 };
 
-    (void)part_job_wait(&reader->job, NULL);
-    if (reader->stream != NULL) {
+    (void)part_job_wait(&reader->job, nullptr);
+    if (reader->stream != nullptr) {
         damage = *stream_reader_damage(reader->stream);
         if (damage.why.text[0] == '\0') {
             damage.offset = start_of(reader, &reader->current);

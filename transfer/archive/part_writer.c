@@ -58,7 +58,7 @@ static int end_part(struct part_writer *writer,
         writer->filling = writer->storing;
         writer->filling.size = 0;
         writer->storing = full;
-        writer->mark = mark != NULL ? *mark : (struct stream_mark){ "" };
+        writer->mark = mark != nullptr ? *mark : (struct stream_mark){ "" };
         part_job_start(&writer->job);
     }
     return rc;
@@ -72,7 +72,7 @@ static int write_frame(void *context,
 {
     struct part_writer *writer = context;
     bool ends_part =
-        mark != NULL && writer->filling.size + size >= writer->part_size;
+        mark != nullptr && writer->filling.size + size >= writer->part_size;
     const uint8_t *next = data;
     int rc = 0;
 
@@ -80,7 +80,7 @@ static int write_frame(void *context,
         size_t length = MIN(size, 2 * writer->part_size - writer->filling.size);
 
         rc = length > 0 ? store_buffer_add(&writer->filling, next, length)
-                        : end_part(writer, NULL, msg);
+                        : end_part(writer, nullptr, msg);
         next += length;
         size -= length;
     }
@@ -95,7 +95,7 @@ int part_writer_new(const struct archive *archive,
     struct part_writer *writer = malloc(sizeof *writer);
 
     assert(part_size > 0 && part_size <= PART_SIZE_MAX);
-    if (writer == NULL) {
+    if (writer == nullptr) {
         return -ENOMEM;
     }
     *writer =
@@ -111,8 +111,8 @@ int part_writer_new(const struct archive *archive,
 
 void part_writer_free(struct part_writer *writer)
 {
-    if (writer != NULL) {
-        (void)part_job_wait(&writer->job, NULL);
+    if (writer != nullptr) {
+        (void)part_job_wait(&writer->job, nullptr);
         free(writer->filling.data);
         free(writer->storing.data);
         free(writer);
@@ -141,15 +141,15 @@ void part_writer_attach(struct part_writer *writer, struct send_config *send)
     send->is_stored = true;
     send->note_unreadable = note_unreadable;
     /* Release 0.3.0 has stored no locks, whatever the cluster's level. */
-    send->sends_all_locks = base != NULL && base->manifest.source == 0;
-    send->resent = base != NULL ? base->manifest.unreadable : NULL;
-    send->n_resent = base != NULL ? base->manifest.n_unreadable : 0;
+    send->sends_all_locks = base != nullptr && base->manifest.source == 0;
+    send->resent = base != nullptr ? base->manifest.unreadable : nullptr;
+    send->n_resent = base != nullptr ? base->manifest.n_unreadable : 0;
 }
 
 int part_writer_finish(struct part_writer *writer, struct errmsg *msg)
 {
     struct manifest *manifest = &writer->backup->manifest;
-    int rc = end_part(writer, NULL, msg);
+    int rc = end_part(writer, nullptr, msg);
 
     if (rc == 0) {
         rc = part_job_wait(&writer->job, msg);

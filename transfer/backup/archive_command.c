@@ -32,10 +32,10 @@ char *command_store_address(const struct command_run *run,
                                              run->call, "endpoint") };
     char *address;
 
-    if (store != NULL) {
+    if (store != nullptr) {
         return strdup(store_address(store));
     }
-    return store_find_address(&config, &address) == 0 ? address : NULL;
+    return store_find_address(&config, &address) == 0 ? address : nullptr;
 }
 
 int command_archive_init(struct command_archive *source,
@@ -46,13 +46,13 @@ int command_archive_init(struct command_archive *source,
 
     *source = (struct command_archive){ .reader.is_interrupted =
                                             run->is_interrupted };
-    rc = location != NULL ? command_connect_store(run, location, false,
-                                                  &source->reader.store)
-                          : 0;
+    rc = location != nullptr ? command_connect_store(run, location, false,
+                                                     &source->reader.store)
+                             : 0;
     if (rc == 0) {
         rc = command_read_key(run, &source->key, &source->reader.key);
     }
-    return rc != 0 || location == NULL
+    return rc != 0 || location == nullptr
                ? rc
                : archive_init(&source->archive, source->reader.store, run->msg);
 }

@@ -13,7 +13,7 @@ static int check_own(const struct command_run *run,
                      bool *ret_is_own)
 {
     const struct manifest *newest = &archive_newest_complete(archive)->manifest;
-    Gabion__ListSnapshotsReply *list = NULL;
+    Gabion__ListSnapshotsReply *list = nullptr;
     int rc = snapshot_client_list(&run->cluster, true, &list, run->msg);
 
     *ret_is_own = false;
@@ -30,7 +30,7 @@ static const Gabion__Carried *read_root(struct part_reader reader,
                                         const struct backup *backup,
                                         struct arena *arena)
 {
-    const Gabion__Carried *carried = NULL;
+    const Gabion__Carried *carried = nullptr;
     struct stream_record record = { 0 };
     const struct stream_plan *plan;
     struct errmsg ignored = { "" };
@@ -48,7 +48,7 @@ static const Gabion__Carried *read_root(struct part_reader reader,
             arena_unpack(arena, &gabion__carried__descriptor,
                          record.inode.carried.data, record.inode.carried.len);
     }
-    return part_reader_close(&reader, rc, &ignored) == 0 ? carried : NULL;
+    return part_reader_close(&reader, rc, &ignored) == 0 ? carried : nullptr;
 }
 
 /* `carried` may be NULL. */
@@ -60,13 +60,13 @@ static int apply(const struct command_run *run,
     struct errmsg why = { "" };
     const struct carry_access_target target = { run->cluster.rpc,
                                                 run->cluster.map, &why };
-    bool is_recorded = carried != NULL && carried->access != NULL;
+    bool is_recorded = carried != nullptr && carried->access != nullptr;
     int rc;
 
     if (is_recorded && carried->access->authority != authority) {
         return 0;
     }
-    rc = carried != NULL ? carry_access_apply(&target, carried) : 0;
+    rc = carried != nullptr ? carry_access_apply(&target, carried) : 0;
     if (rc != 0) {
         errmsg_set(run->msg,
                    "cannot repeat the revocations that the backup records: %s",
@@ -88,7 +88,7 @@ static int apply(const struct command_run *run,
 
 static bool is_sent_by(const Gabion__Carried *carried, uint64_t cluster)
 {
-    return carried->identities != NULL &&
+    return carried->identities != nullptr &&
            carried->identities->cluster == cluster;
 }
 
@@ -109,10 +109,10 @@ static void find_roots(const struct command_run *run,
         if (next->chain_length > 0 || next->state == BACKUP_COMPLETE) {
             root.carried = read_root(source->reader, next, &access->arena);
         }
-        if (access->newest.carried == NULL) {
+        if (access->newest.carried == nullptr) {
             access->newest = access->users = root;
         }
-        if (root.carried != NULL &&
+        if (root.carried != nullptr &&
             (!carry_identities_has_secrets() ||
              is_sent_by(root.carried, run->cluster.map->id) ||
              carry_identities_has_secret(root.carried))) {
@@ -125,7 +125,7 @@ static void find_roots(const struct command_run *run,
 static bool has_users(const struct command_run *run,
                       const struct backup_access *access)
 {
-    return access->users.carried != NULL &&
+    return access->users.carried != nullptr &&
            !is_sent_by(access->users.carried, run->cluster.map->id) &&
            carry_identities_has_secret(access->users.carried);
 }
@@ -136,7 +136,7 @@ static int revoke_s3(const struct command_run *run,
     struct tree_call call = { .rpc = run->cluster.rpc };
     int rc;
 
-    if (access->newest.carried == NULL) {
+    if (access->newest.carried == nullptr) {
         return 0;
     }
     call.map = fs_whole_map(access->client);

@@ -62,13 +62,13 @@ static int read_options(const struct command_run *run,
     uint64_t part_size = PART_SIZE_DEFAULT;
     uint64_t n_kept = 0;
 
-    if (keep != NULL && config_parse_uint(keep, 1, KEPT_MAX, &n_kept) != 0) {
+    if (keep != nullptr && config_parse_uint(keep, 1, KEPT_MAX, &n_kept) != 0) {
         errmsg_set(run->msg,
                    "invalid --keep '%s': give a number of backups from 1 to %u",
                    keep, KEPT_MAX);
         return -EINVAL;
     }
-    if (size != NULL &&
+    if (size != nullptr &&
         (config_parse_size(size, &part_size) != 0 ||
          part_size < PART_SIZE_MIN || part_size > PART_SIZE_MAX)) {
         errmsg_set(run->msg,
@@ -79,9 +79,9 @@ static int read_options(const struct command_run *run,
     }
     config->n_kept = n_kept;
     config->part_size = part_size;
-    config->is_full = tree_call_option(call, "full") != NULL;
-    config->skips_grace = tree_call_option(call, "no-grace") != NULL;
-    config->adopts = tree_call_option(call, "adopt") != NULL;
+    config->is_full = tree_call_option(call, "full") != nullptr;
+    config->skips_grace = tree_call_option(call, "no-grace") != nullptr;
+    config->adopts = tree_call_option(call, "adopt") != nullptr;
     return 0;
 }
 
@@ -144,7 +144,7 @@ static void warn_of_spared(const struct archive_send_result *result)
 
 static bool has_job(const struct command_run *run, const char *path)
 {
-    Gabion__ListSnapshotsReply *list = NULL;
+    Gabion__ListSnapshotsReply *list = nullptr;
     struct errmsg ignored;
     bool is_found = false;
 
@@ -186,14 +186,14 @@ static int read_operand(struct backup_run *work)
     char *path;
     int rc;
 
-    if (at != NULL && strchr(at, '/') == NULL &&
+    if (at != nullptr && strchr(at, '/') == nullptr &&
         !names_directory(run, operand)) {
         work->name = at + 1;
         path = strndup(operand, (size_t)(at - operand));
     } else {
         path = strdup(operand);
     }
-    if (path == NULL) {
+    if (path == nullptr) {
         return -ENOMEM;
     }
     rc = tree_path_find(run->cluster.rpc, run->cluster.map, path,
@@ -210,9 +210,9 @@ static int open_record(struct backup_run *work, const char *address)
     int rc = backup_record_init(record, work->run, path, address,
                                 work->identity.is_client);
 
-    if (rc == 0 && !record->is_recorded && option(work, "forget") != NULL &&
+    if (rc == 0 && !record->is_recorded && option(work, "forget") != nullptr &&
         backup_job_find(record->schedules,
-                        backup_job_key(path, address, true)) != NULL) {
+                        backup_job_key(path, address, true)) != nullptr) {
         backup_record_close(record);
         rc = backup_record_init(record, work->run, path, address, true);
     }
@@ -227,11 +227,11 @@ static int find_record(struct backup_run *work)
     char *address;
     int rc = 0;
 
-    if (option(work, "forget") != NULL &&
-        strstr(location, " at http") != NULL) {
+    if (option(work, "forget") != nullptr &&
+        strstr(location, " at http") != nullptr) {
         return open_record(work, location);
     }
-    if (*location == '\0' || strstr(location, "://") != NULL) {
+    if (*location == '\0' || strstr(location, "://") != nullptr) {
         rc = command_connect_store(work->run, location, false,
                                    &work->config.store);
     }
@@ -239,7 +239,7 @@ static int find_record(struct backup_run *work)
         return rc;
     }
     address = command_store_address(work->run, location, work->config.store);
-    rc = address != NULL ? open_record(work, address) : -ENOENT;
+    rc = address != nullptr ? open_record(work, address) : -ENOENT;
     free(address);
     return rc;
 }
@@ -299,7 +299,7 @@ static bool may_begin(const struct backup_run *work)
 static int check_mounted(const struct backup_run *work)
 {
     struct errmsg why = { "" };
-    int rc = work->config.store == NULL
+    int rc = work->config.store == nullptr
                  ? fstab_check_mounted(option(work, "to"), &why)
                  : 0;
 
@@ -322,12 +322,12 @@ static int check_location(struct backup_run *work)
     const char *address = work->record.location;
 
     work->record.stored.is_in_cluster =
-        bucket != NULL ? is_own_gateway(run->cluster.map, bucket)
-                       : is_own_mount(run, address);
+        bucket != nullptr ? is_own_gateway(run->cluster.map, bucket)
+                          : is_own_mount(run, address);
     if (!work->record.stored.is_in_cluster) {
         return 0;
     }
-    if (bucket == NULL && work->record.stored.backup == 0 &&
+    if (bucket == nullptr && work->record.stored.backup == 0 &&
         !work->config.adopts) {
         errmsg_set(
             run->msg,
@@ -354,7 +354,7 @@ static void hold_for_client(const struct backup_record *record,
 
     if (backup_job_is_of_client(&record->job)) {
         (void)snprintf(name, sizeof name, "%s-run", record->name);
-        (void)!archive_hold_only(&record->run->cluster, name, snapshot, NULL,
+        (void)!archive_hold_only(&record->run->cluster, name, snapshot, nullptr,
                                  &ignored);
     }
 }
@@ -390,7 +390,7 @@ static int select_snapshot(struct backup_run *work)
     char *version;
     int rc = 0;
 
-    if (work->name == NULL) {
+    if (work->name == nullptr) {
         clean_up(work); /* after runs that were killed */
         rc = tree_path_resolve(run->cluster.rpc, run->cluster.map, work->path,
                                &work->directory, run->msg);
@@ -402,12 +402,12 @@ static int select_snapshot(struct backup_run *work)
         return rc;
     }
     if (asprintf(&version, "%s@%s", work->path,
-                 work->name != NULL ? work->name : chosen) < 0) {
+                 work->name != nullptr ? work->name : chosen) < 0) {
         return -ENOMEM;
     }
     work->version = version;
     rc = command_find_snapshots(run, version, &work->sending);
-    if (rc == 0 && work->name != NULL && send->root != work->directory.ino) {
+    if (rc == 0 && work->name != nullptr && send->root != work->directory.ino) {
         (void)fprintf(stderr,
                       "gabion: warning: the directory of the snapshot %s has "
                       "since been moved, removed or replaced\n",
@@ -450,7 +450,7 @@ static int check_result(const struct backup_run *work)
                mirror_age_text(
                    backup_job_age_ms(&record->job, &record->stored, now_ms))
                    .text,
-               work->name != NULL
+               work->name != nullptr
                    ? "omit the @ and its name to back up the present state"
                    : "see gabion mirror status");
     if (backup_job_is_late(&record->job, &record->stored, now_ms)) {
@@ -470,7 +470,7 @@ static int store(struct backup_run *work)
 
     rc = rc != 0 ? rc : check_location(work);
     rc = rc != 0 ? rc : select_snapshot(work);
-    if (rc == 0 && work->config.store == NULL) {
+    if (rc == 0 && work->config.store == nullptr) {
         rc = open_folder(work);
     }
     if (rc == 0) {
@@ -485,7 +485,7 @@ static int store(struct backup_run *work)
         progress_clear(run->progress);
     }
     read_hold_close(&hold, true);
-    hold_for_client(record, NULL);
+    hold_for_client(record, nullptr);
     if (result->id.number != 0) {
         record->job.source = result->source;
         record->stored.time_ms = result->created_ms;
@@ -541,7 +541,7 @@ static bool recover_record(struct backup_run *work)
     int rc;
 
     backup_record_close(&work->record);
-    rc = address != NULL ? open_record(work, address) : -ENOENT;
+    rc = address != nullptr ? open_record(work, address) : -ENOENT;
     free(address);
     *work->run->msg = failure;
     return rc == 0 && work->record.is_recorded;
@@ -555,7 +555,7 @@ static void report(struct backup_run *work, int rc)
     struct errmsg *msg = work->run->msg;
 
     if (work->is_displaced ||
-        (record->location == NULL && !recover_record(work))) {
+        (record->location == nullptr && !recover_record(work))) {
         return;
     }
     if (rc == 0 || *msg->text == '\0') {
@@ -574,8 +574,9 @@ static int forget(struct backup_run *work)
     struct backup_record *record = &work->record;
     int rc;
 
-    hold_for_client(record, NULL);
-    rc = archive_hold_only(&run->cluster, record->name, NULL, NULL, run->msg);
+    hold_for_client(record, nullptr);
+    rc = archive_hold_only(&run->cluster, record->name, nullptr, nullptr,
+                           run->msg);
     rc = rc != 0 ? rc : backup_snapshot_clean(record, run->msg);
     if (rc == 0 && !record->is_recorded) {
         errmsg_set(
@@ -609,7 +610,7 @@ int command_send_to(const struct command_run *run)
                                            .warnings = stderr } };
     int rc = prepare(&work);
 
-    if (option(&work, "forget") != NULL) {
+    if (option(&work, "forget") != nullptr) {
         rc = rc != 0 ? rc : forget(&work);
     } else {
         rc = rc != 0 ? rc : back_up(&work);

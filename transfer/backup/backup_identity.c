@@ -10,7 +10,7 @@ int backup_identity_read(const struct command_run *run,
     int rc;
 
     *ret_identity = (struct backup_identity){ 0 };
-    if (run->call->identity == NULL) {
+    if (run->call->identity == nullptr) {
         return 0;
     }
     rc = identity_load(run->call->identity, &identity, run->msg);

@@ -15,14 +15,15 @@ static const Gabion__BackupJob *find_job(const Gabion__ListSnapshotsReply *list,
                                          const char *address,
                                          bool is_of_client)
 {
-    const Gabion__BackupJob *found = NULL;
+    const Gabion__BackupJob *found = nullptr;
 
     for (size_t i = 0; i < list->n_backup; i++) {
         const Gabion__BackupJob *job = list->backup[i];
 
         if (job->key == backup_job_key(path, job->location, is_of_client) &&
             store_address_matches(job->location, address) &&
-            (found == NULL || job->stored->time_ms < found->stored->time_ms)) {
+            (found == nullptr ||
+             job->stored->time_ms < found->stored->time_ms)) {
             found = job;
         }
     }
@@ -45,8 +46,8 @@ int backup_record_init(struct backup_record *record,
         return rc;
     }
     old = find_job(record->schedules, path, address, is_of_client);
-    record->location = strdup(old != NULL ? old->location : address);
-    if (record->location == NULL) {
+    record->location = strdup(old != nullptr ? old->location : address);
+    if (record->location == nullptr) {
         return -ENOMEM;
     }
     gabion__backup_job__init(&record->job);
@@ -56,7 +57,7 @@ int backup_record_init(struct backup_record *record,
     record->job.path = path;
     record->job.location = record->location;
     record->job.stored = &record->stored;
-    if (old != NULL) {
+    if (old != nullptr) {
         record->is_recorded = true;
         record->job.source = old->source;
         record->stored = *old->stored;
@@ -103,7 +104,7 @@ void backup_record_save(struct backup_record *record)
 
     gabion__backup_report__init(&verified);
     verified.max_age_s = VERIFIED_MAX_AGE_S;
-    job.verified = record->is_recorded ? NULL : &verified;
+    job.verified = record->is_recorded ? nullptr : &verified;
     record->is_recorded |= backup_record_report(&record->run->cluster, &job);
 }
 

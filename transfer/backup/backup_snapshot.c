@@ -33,8 +33,8 @@ static int check_no_token(const struct command_run *run,
                           uint64_t number,
                           uint64_t directory)
 {
-    int rc =
-        bulk_get_xattr(run->meta, number, directory, STREAM_TOKEN_XATTR, NULL);
+    int rc = bulk_get_xattr(run->meta, number, directory, STREAM_TOKEN_XATTR,
+                            nullptr);
 
     if (rc == 0) {
         return -EINPROGRESS;
@@ -72,7 +72,7 @@ int backup_snapshot_check(const struct backup_record *record,
         const Gabion__SnapshotSchedule *schedule =
             record->schedules->schedule[i];
 
-        if (schedule->mirror != NULL) {
+        if (schedule->mirror != nullptr) {
             path = schedule->path;
             rc = check_nested(run, snapshot->number, root, schedule->directory);
         }
@@ -94,7 +94,7 @@ static bool is_mirror(const struct backup_record *record, uint64_t directory)
 {
     for (size_t i = 0; i < record->schedules->n_schedule; i++) {
         if (record->schedules->schedule[i]->directory == directory) {
-            return record->schedules->schedule[i]->mirror != NULL;
+            return record->schedules->schedule[i]->mirror != nullptr;
         }
     }
     return false;
@@ -107,7 +107,7 @@ static int find_recovery_point(const struct backup_record *record,
                                char *ret_name)
 {
     const struct command_run *run = record->run;
-    Gabion__ListSnapshotsReply *list = NULL;
+    Gabion__ListSnapshotsReply *list = nullptr;
     int rc = snapshot_client_list(&run->cluster, false, &list, run->msg);
 
     *ret_name = '\0';
@@ -142,7 +142,7 @@ static int take(const struct backup_record *record,
     if (rc == 0) {
         (void)snprintf(ret_name, NAME_MAX + 1, "%s", snapshot->name);
         rc = backup_snapshot_check(record, snapshot, directory->ino);
-        gabion__snapshot__free_unpacked(snapshot, NULL);
+        gabion__snapshot__free_unpacked(snapshot, nullptr);
     } else {
         const struct errmsg why = *record->run->msg;
 
@@ -180,7 +180,7 @@ int backup_snapshot_choose(const struct backup_record *record,
     }
     /* A name has whole seconds, and should identify its backup. */
     if (now_ms / 1000 == record->stored.time_ms / 1000) {
-        (void)nanosleep(&(struct timespec){ .tv_sec = 1 }, NULL);
+        (void)nanosleep(&(struct timespec){ .tv_sec = 1 }, nullptr);
     }
     do {
         rc = take(record, directory, ret_name);
@@ -192,7 +192,7 @@ int backup_snapshot_clean(const struct backup_record *record,
                           struct errmsg *msg)
 {
     const struct snapshot_client *cluster = &record->run->cluster;
-    Gabion__ListSnapshotsReply *list = NULL;
+    Gabion__ListSnapshotsReply *list = nullptr;
     int rc = snapshot_client_list(cluster, false, &list, msg);
 
     for (size_t i = 0; rc == 0 && i < list->n_snapshot; i++) {

@@ -62,7 +62,7 @@ static int find_backup(struct retrieval *work)
     if (rc != 0 || work->backup->chain_length == 0) {
         return rc != 0 ? rc : archive_check_chain(archive, work->backup, msg);
     }
-    for (const struct backup *backup = work->backup; backup != NULL;
+    for (const struct backup *backup = work->backup; backup != nullptr;
          backup = backup->base) {
         if (backup->is_repaired) {
             (void)fputs("gabion: warning: ", stderr);
@@ -85,7 +85,7 @@ static int open_source(struct retrieval *work)
     if (rc != 0) {
         return rc;
     }
-    if (archive->store != NULL) {
+    if (archive->store != nullptr) {
         return find_backup(work);
     }
     if (isatty(STDIN_FILENO) == 1) {
@@ -118,12 +118,12 @@ static int extract(struct retrieval *work)
                                      .progress = run->progress,
                                      .msg = run->msg };
     struct receive_totals totals = { 0 };
-    int rc = work->backup != NULL
+    int rc = work->backup != nullptr
                  ? extract_open_backup(&extraction, &work->source.reader,
                                        work->backup)
                  : extract_open_stream(&extraction, work->stream);
 
-    if (rc == 0 && option(work, "local") != NULL) {
+    if (rc == 0 && option(work, "local") != nullptr) {
         rc = local_target_write(&extraction, run->call->operands[0], stderr,
                                 &work->n_problems);
     } else if (rc == 0) {
@@ -136,7 +136,7 @@ static int extract(struct retrieval *work)
         rc = merged_tree_visit_lost(&extraction.tree, print_lost, work);
     }
     work->contents = extraction.totals;
-    work->n_received = work->backup != NULL ? work->backup->chain_length : 1;
+    work->n_received = work->backup != nullptr ? work->backup->chain_length : 1;
     return extract_close(&extraction, rc);
 }
 
@@ -145,7 +145,7 @@ static size_t count_received(const struct retrieval *work)
 {
     uint64_t root = work->receiving.config.root;
 
-    for (const struct backup *backup = work->backup; backup != NULL;
+    for (const struct backup *backup = work->backup; backup != nullptr;
          backup = backup->base) {
         for (size_t i = 0; i < work->list->n_snapshot; i++) {
             if (send_origin(work->list->snapshot[i], root) ==
@@ -170,7 +170,7 @@ static bool is_name_taken(const struct retrieval *work,
         }
     }
     return snapshot_list_find(work->list, work->receiving.config.root, name) !=
-           NULL;
+           nullptr;
 }
 
 static int receive_named(const struct retrieval *work,
@@ -182,7 +182,7 @@ static int receive_named(const struct retrieval *work,
 
     (void)snprintf(name, sizeof name, "%.240s-%08" PRIx32,
                    backup->manifest.name, backup->manifest.id.random);
-    config.name = is_name_taken(work, backup) ? name : NULL;
+    config.name = is_name_taken(work, backup) ? name : nullptr;
     config.is_intermediate = backup != work->backup;
     config.goal = work->backup->manifest.name;
     config.users = work->access.users.carried;
@@ -280,7 +280,7 @@ static int report_earlier_attributes(struct retrieval *work)
         receive_lost_attributes(work->run->meta, work->receiving.config.root,
                                 work->backup->manifest.name, &path);
 
-    if (path != NULL) {
+    if (path != nullptr) {
         print_lost(work, path, false);
     }
     free(path);
@@ -293,7 +293,7 @@ static int receive_chain(struct retrieval *work)
                                   work->run->msg);
     size_t next;
 
-    assert(work->backup != NULL);
+    assert(work->backup != nullptr);
     next = rc == 0 ? count_received(work) : 0;
     if (rc == 0 && next == work->backup->chain_length &&
         work->receiving.config.is_forced) {
@@ -314,10 +314,10 @@ static int receive_chain(struct retrieval *work)
 static void print_result(const struct retrieval *work)
 {
     const struct tree_call *call = work->run->call;
-    const char *path = option(work, "local") != NULL
+    const char *path = option(work, "local") != nullptr
                            ? call->operands[0]
                            : work->receiving.directory.path;
-    const char *name = work->backup != NULL
+    const char *name = work->backup != nullptr
                            ? work->backup->manifest.name
                            : stream_reader_header(work->stream)->name;
 
@@ -365,19 +365,20 @@ static void print_omissions(void)
 int command_receive_from(const struct command_run *run)
 {
     struct retrieval work = { .run = run };
-    bool is_local = option(&work, "local") != NULL;
+    bool is_local = option(&work, "local") != nullptr;
     int rc = open_source(&work);
 
     if (rc == 0 && !is_local) {
         rc = command_prepare_receive(run, &work.receiving);
     }
-    if (rc == 0 && !is_local && work.backup != NULL) {
+    if (rc == 0 && !is_local && work.backup != nullptr) {
         work.access.client = work.receiving.config.client;
         rc =
             backup_access_restore(run, &work.source, work.backup, &work.access);
     }
     if (rc == 0) {
-        rc = is_local || work.backup == NULL || option(&work, "path") != NULL
+        rc = is_local || work.backup == nullptr ||
+                     option(&work, "path") != nullptr
                  ? extract(&work)
                  : receive_chain(&work);
     }
@@ -385,7 +386,7 @@ int command_receive_from(const struct command_run *run)
         print_result(&work);
     }
     if (rc == 0 && !is_local && work.n_received > 0 &&
-        option(&work, "path") == NULL) {
+        option(&work, "path") == nullptr) {
         print_omissions();
         rc = backup_access_finish(run, &work.access);
     }

@@ -64,12 +64,13 @@ static int read_backup(struct verification *work,
 {
     struct part_reader *reader = &work->source.reader;
     struct backup *base = backup->base;
-    bool has_plan = backup->manifest.key_id == 0 || reader->key != NULL;
+    bool has_plan = backup->manifest.key_id == 0 || reader->key != nullptr;
     int rc = 0;
 
-    if (base == NULL || base != work->merged) {
+    if (base == nullptr || base != work->merged) {
         merged_tree_close(&work->tree);
-        if (has_plan && base != NULL && *verdict_of(work, base) == VERDICT_OK) {
+        if (has_plan && base != nullptr &&
+            *verdict_of(work, base) == VERDICT_OK) {
             rc = extract_merge_chain(&work->tree, reader, base, msg);
         }
     }
@@ -82,11 +83,11 @@ static int read_backup(struct verification *work,
     reader->meter = &work->meter;
     reader->damage.text[0] = '\0';
     if (rc == 0) {
-        rc = extract_check_backup(has_plan ? &work->tree : NULL, reader, backup,
-                                  msg);
+        rc = extract_check_backup(has_plan ? &work->tree : nullptr, reader,
+                                  backup, msg);
     }
-    reader->meter = NULL;
-    work->merged = rc == 0 && has_plan ? backup : NULL;
+    reader->meter = nullptr;
+    work->merged = rc == 0 && has_plan ? backup : nullptr;
     return rc;
 }
 
@@ -134,7 +135,7 @@ static int assess_losses(const struct verification *work,
     if (damage->text[0] != '\0') {
         errmsg_set(msg, "%s; lost files: %zu", damage->text, n);
         *verdict = VERDICT_SALVAGEABLE;
-    } else if (n > 0 && backup->base != NULL &&
+    } else if (n > 0 && backup->base != nullptr &&
                *verdict_of(work, backup->base) == VERDICT_SALVAGEABLE) {
         errmsg_set(msg, "its base %s is damaged; lost files: %zu",
                    backup->base->manifest.name, n);
@@ -157,7 +158,7 @@ static int read_with_its_key(struct verification *work,
                     backup->manifest.id.number < work->newest_with_key;
     int rc;
 
-    reader->key = is_older ? NULL : key;
+    reader->key = is_older ? nullptr : key;
     *verdict_of(work, backup) = is_older ? VERDICT_OLDER_KEY : VERDICT_OK;
     rc = read_backup(work, backup, msg);
     reader->key = key;
@@ -170,13 +171,13 @@ static int examine(struct verification *work,
                    struct errmsg *msg)
 {
     enum verdict *verdict = verdict_of(work, backup);
-    bool reads = tree_call_option(work->run->call, "list") == NULL;
+    bool reads = tree_call_option(work->run->call, "list") == nullptr;
     /* Reading also finds missing parts, and names their files. */
     int rc = reads && backup->chain_length > 0
                  ? 0
                  : archive_check_chain(&work->source.archive, backup, msg);
 
-    if (rc == 0 && backup->base != NULL &&
+    if (rc == 0 && backup->base != nullptr &&
         *verdict_of(work, backup->base) != VERDICT_SALVAGEABLE &&
         *verdict_of(work, backup->base) >= VERDICT_UNAVAILABLE) {
         errmsg_set(msg, "its base %s cannot be %s", backup->base->manifest.name,
@@ -219,7 +220,7 @@ static json_t *backup_json(const struct backup *backup,
     json_put(&object, "encrypted", json_boolean(manifest->key_id != 0));
     json_put(&object, "state", json_text(verdict_names[verdict]));
     json_put(&object, "problem",
-             problem != NULL ? json_text(problem) : json_null());
+             problem != nullptr ? json_text(problem) : json_null());
     return object;
 }
 
@@ -242,7 +243,7 @@ static void print_backup(const struct backup *backup,
         backup_print_snapshot(backup, stdout);
         (void)putchar('\n');
     }
-    if (problem != NULL) {
+    if (problem != nullptr) {
         (void)printf("  %s\n", problem);
     }
     (void)fflush(stdout);
@@ -254,7 +255,7 @@ static bool has_been_deleted(struct store *store, const struct backup *backup)
     struct store_buffer text = { 0 };
     int rc = store->get(
         store, manifest_name(backup->manifest.id, MANIFEST_COMPLETE).text,
-        MANIFEST_SIZE_MAX, &text, NULL);
+        MANIFEST_SIZE_MAX, &text, nullptr);
 
     free(text.data);
     return rc == -ENOENT && backup->state == BACKUP_COMPLETE;
@@ -279,7 +280,7 @@ static int verify_backup(struct verification *work, struct backup *backup)
     }
     problem = *verdict >= VERDICT_UNAVAILABLE || *verdict == VERDICT_INCOMPLETE
                   ? why.text
-                  : NULL;
+                  : nullptr;
     work->n_finished += *verdict != VERDICT_UNFINISHED;
     if (backup->is_repaired) {
         (void)fprintf(stderr,
@@ -325,7 +326,8 @@ static void select_backups(struct verification *work, const struct backup *only)
     for (size_t i = archive->n_backups; i-- > 0;) {
         const struct backup *backup = &archive->backups[i];
 
-        if (only != NULL ? backup != next : backup->state == BACKUP_EXPIRED) {
+        if (only != nullptr ? backup != next
+                            : backup->state == BACKUP_EXPIRED) {
             continue;
         }
         next = backup->base;
@@ -387,7 +389,7 @@ static int verify(struct verification *work)
     const char *name = tree_call_option(run->call, "snapshot");
     const char *location = run->call->operands[0];
     struct archive *archive = &work->source.archive;
-    struct backup *newest = NULL;
+    struct backup *newest = nullptr;
     int rc = snapshot_option_seconds(run->call, "max-age", SNAPSHOT_EVERY_S_MAX,
                                      &work->findings.max_age_s, run->msg);
 
@@ -401,19 +403,20 @@ static int verify(struct verification *work)
     }
     if (rc == 0) {
         work->lacks_newest =
-            name == NULL && verify_record_compare(&work->record, archive,
-                                                  &work->findings.failure) != 0;
+            name == nullptr &&
+            verify_record_compare(&work->record, archive,
+                                  &work->findings.failure) != 0;
         rc = archive_find(archive, name, &newest, run->msg);
     }
     if (rc != 0) {
         return rc;
     }
     work->verdicts = calloc(archive->n_backups, sizeof *work->verdicts);
-    if (work->verdicts == NULL) {
+    if (work->verdicts == nullptr) {
         return -ENOMEM;
     }
     work->newest = newest;
-    select_backups(work, name != NULL ? newest : NULL);
+    select_backups(work, name != nullptr ? newest : nullptr);
     return verify_selected(work);
 }
 

@@ -56,7 +56,7 @@ void verify_record_close(struct verify_record *record)
 static bool is_here(const struct verify_record *record,
                     const Gabion__BackupJob *job)
 {
-    return record->address != NULL &&
+    return record->address != nullptr &&
            store_address_matches(job->location, record->address);
 }
 
@@ -65,7 +65,7 @@ static bool is_source(const Gabion__BackupJob *job,
 {
     const struct backup *newest = archive_newest_complete(archive);
 
-    return newest != NULL &&
+    return newest != nullptr &&
            (job->source == newest->manifest.source ||
             job->stored->backup == manifest_rank(newest->manifest.id));
 }
@@ -93,18 +93,18 @@ int verify_record_compare(const struct verify_record *record,
                           struct archive *archive,
                           struct errmsg *msg)
 {
-    const Gabion__BackupReport *last = NULL;
+    const Gabion__BackupReport *last = nullptr;
 
-    for (size_t i = 0; record->list != NULL && i < record->list->n_backup;
+    for (size_t i = 0; record->list != nullptr && i < record->list->n_backup;
          i++) {
         const Gabion__BackupJob *job = record->list->backup[i];
 
         if (is_concerned(record, job, archive) &&
-            (last == NULL || job->stored->time_ms > last->time_ms)) {
+            (last == nullptr || job->stored->time_ms > last->time_ms)) {
             last = job->stored;
         }
     }
-    if (last == NULL || archive_rotation_expect(archive, last)) {
+    if (last == nullptr || archive_rotation_expect(archive, last)) {
         return 0;
     }
     errmsg_set(msg,
@@ -131,7 +131,7 @@ static void report_job(const struct snapshot_client *cluster,
         report.damaged_chain = chains;
     }
     if (*result->failure.text == '\0') {
-        assert(newest != NULL);
+        assert(newest != nullptr);
         report.time_ms = now_ms;
         report.snapshot = newest->manifest.name;
         report.backup = manifest_rank(newest->manifest.id);
@@ -142,7 +142,7 @@ static void report_job(const struct snapshot_client *cluster,
     if (result->max_age_s != 0) {
         report.max_age_s = result->max_age_s;
     }
-    job.stored = NULL;
+    job.stored = nullptr;
     job.verified = &report;
     (void)backup_record_report(cluster, &job);
 }
@@ -153,14 +153,14 @@ void verify_record_report(struct verify_record *record,
                           struct verify_result result)
 {
     struct errmsg why = { "" };
-    int rc = record->list != NULL ? refresh(record, &why) : 0;
+    int rc = record->list != nullptr ? refresh(record, &why) : 0;
     const struct snapshot_client cluster = { .rpc = record->rpc,
                                              .map = record->map };
 
     if (rc != 0) {
         backup_record_warn(&why);
     }
-    for (size_t i = 0; record->list != NULL && i < record->list->n_backup;
+    for (size_t i = 0; record->list != nullptr && i < record->list->n_backup;
          i++) {
         const Gabion__BackupJob *job = record->list->backup[i];
 

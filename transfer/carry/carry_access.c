@@ -12,7 +12,7 @@
 
 static bool is_name_revoked(const struct cluster_map *map, const char *name)
 {
-    return cluster_admins_find(map, name, "") != NULL;
+    return cluster_admins_find(map, name, "") != nullptr;
 }
 
 Gabion__CarriedAccess *carry_access_read(const struct cluster_map *map,
@@ -152,7 +152,7 @@ static int submit_client(const struct carry_access_target *target,
                          char *name)
 {
     return CALL_CHANGE_CLIENT(TO_PLANNER(target->rpc, target->map, target->msg),
-                              NULL, .id = id, .name = name);
+                              nullptr, .id = id, .name = name);
 }
 
 /* Only a listed client can be removed. */
@@ -164,10 +164,10 @@ static int remove_client(const struct carry_access_target *target, uint64_t id)
     int rc;
 
     name_by_id(id, name);
-    rc = listed == NULL ? submit_client(target, id, name) : 0;
+    rc = listed == nullptr ? submit_client(target, id, name) : 0;
     return rc != 0 ? rc
                    : client_remove(target->rpc, target->map,
-                                   listed != NULL ? listed->name : name,
+                                   listed != nullptr ? listed->name : name,
                                    target->msg);
 }
 
@@ -212,7 +212,8 @@ int carry_access_apply(const struct carry_access_target *target,
     const Gabion__CarriedAccess *access = carried->access;
     int rc = 0;
 
-    for (size_t i = 0; rc == 0 && access != NULL && i < access->n_admin; i++) {
+    for (size_t i = 0; rc == 0 && access != nullptr && i < access->n_admin;
+         i++) {
         rc = apply_admin(target, access, access->admin[i]);
     }
     for (size_t i = 0; rc == 0 && i < carried->n_user; i++) {
@@ -222,12 +223,13 @@ int carry_access_apply(const struct carry_access_target *target,
             rc = remove_client(target, user->id);
         }
     }
-    for (size_t i = 0; rc == 0 && access != NULL && i < access->n_client; i++) {
+    for (size_t i = 0; rc == 0 && access != nullptr && i < access->n_client;
+         i++) {
         const Gabion__UserAlias *client = access->client[i];
 
         if (role_is_name(client->name) &&
             is_admitted(target->map, client->id) &&
-            cluster_map_client(target->map, client->id) == NULL) {
+            cluster_map_client(target->map, client->id) == nullptr) {
             rc = list_client(target, carried, client);
         }
     }

@@ -69,11 +69,11 @@ static bool parse_secret(char *line,
 {
     char *rest;
     const char *cluster = strtok_r(line, " \t", &rest);
-    const char *secret = strtok_r(NULL, " \t", &rest);
+    const char *secret = strtok_r(nullptr, " \t", &rest);
 
     *ret_cluster = cluster;
-    return secret != NULL && strlen(cluster) == 16 &&
-           strtok_r(NULL, " \t", &rest) == NULL &&
+    return secret != nullptr && strlen(cluster) == 16 &&
+           strtok_r(nullptr, " \t", &rest) == nullptr &&
            encoding_from_hex(secret, sizeof *ret_master, ret_master->bytes) ==
                0;
 }
@@ -83,7 +83,7 @@ static const char *secrets_path(void)
 {
     const char *path = getenv(VARIABLE); /* NOLINT: no thread sets variables */
 
-    return path != NULL && path[0] != '\0' ? path : NULL;
+    return path != nullptr && path[0] != '\0' ? path : nullptr;
 }
 
 /* Errors, described in `msg`: -ENOKEY none is given for this cluster; -EINVAL;
@@ -98,7 +98,7 @@ static int find_secret(uint64_t cluster,
     char id[17], *line;
     int rc;
 
-    if (path == NULL) {
+    if (path == nullptr) {
         return -ENOKEY;
     }
     rc = text_file_read(path, &file);
@@ -108,7 +108,7 @@ static int find_secret(uint64_t cluster,
     }
     (void)snprintf(id, sizeof id, "%016" PRIx64, cluster);
     rc = -ENOKEY;
-    while (rc == -ENOKEY && (line = text_file_next_line(&file)) != NULL) {
+    while (rc == -ENOKEY && (line = text_file_next_line(&file)) != nullptr) {
         const char *named;
 
         line += strspn(line, " \t");
@@ -135,15 +135,15 @@ static int find_secret(uint64_t cluster,
 
 bool carry_identities_has_secrets(void)
 {
-    return secrets_path() != NULL;
+    return secrets_path() != nullptr;
 }
 
 bool carry_identities_has_secret(const Gabion__Carried *carried)
 {
     struct access_key_master master;
     bool has_secret =
-        carried->identities != NULL &&
-        find_secret(carried->identities->cluster, false, &master, NULL) == 0;
+        carried->identities != nullptr &&
+        find_secret(carried->identities->cluster, false, &master, nullptr) == 0;
 
     explicit_bzero(&master, sizeof master);
     return has_secret;
@@ -170,13 +170,13 @@ static const struct cluster_client_entry *find_local(
             return &map->clients[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static bool is_copy(const struct copying *copying,
                     const struct cluster_client_entry *local)
 {
-    return local != NULL && local->s3.identity != NULL &&
+    return local != nullptr && local->s3.identity != nullptr &&
            local->s3.identity->source == copying->all->cluster;
 }
 
@@ -199,7 +199,7 @@ static int copy_key(struct copying *copying,
                                  "keys");
         return -EKEYREJECTED;
     }
-    if (same != NULL &&
+    if (same != nullptr &&
         s3_identity_key_has_pair(&copying->masters.ours, same, pair)) {
         *copy = *same;
     } else {
@@ -260,8 +260,8 @@ static int copy_identity(struct copying *copying,
 static bool has_same_confines(const struct cluster_client_entry *local,
                               const Gabion__Confines *confines)
 {
-    if (confines == NULL || local->confines.number == 0) {
-        return confines == NULL && local->confines.number == 0;
+    if (confines == nullptr || local->confines.number == 0) {
+        return confines == nullptr && local->confines.number == 0;
     }
     return strcmp(local->confines.path, confines->path) == 0 &&
            local->confines.is_read_only == confines->read_only &&
@@ -276,11 +276,11 @@ static int add_client(const struct copying *copying,
     const struct tree_call *call = copying->call;
     struct role role = { .kind = ROLE_CLIENT,
                          .id = client_choose_id(call->map,
-                                                user->confines != NULL) };
+                                                user->confines != nullptr) };
     Gabion__Confines confines;
 
     gabion__confines__init(&confines);
-    if (user->confines != NULL) {
+    if (user->confines != nullptr) {
         confines.path = user->confines->path;
         confines.read_only = user->confines->read_only;
         confines.squash = user->confines->squash;
@@ -290,7 +290,7 @@ static int add_client(const struct copying *copying,
         (struct cluster_client_entry){ .id = role.id, .s3.owns_client = true };
     memcpy(ret_entry->name, role.name, sizeof role.name);
     return client_change(call->rpc, call->map, role,
-                         user->confines != NULL ? &confines : NULL,
+                         user->confines != nullptr ? &confines : nullptr,
                          copying->msg);
 }
 
@@ -304,7 +304,8 @@ static int copy_user(struct copying *copying, const Gabion__Client *user)
     Gabion__S3Identity identity;
     int rc = copy_identity(copying, user, present, &identity);
 
-    if (rc == 0 && local != NULL && !has_same_confines(local, user->confines)) {
+    if (rc == 0 && local != nullptr &&
+        !has_same_confines(local, user->confines)) {
         errmsg_set(copying->msg, "it has another path, mode or squashing here");
         rc = -EEXIST;
     }
@@ -316,7 +317,7 @@ static int copy_user(struct copying *copying, const Gabion__Client *user)
     }
     rc = s3_identity_check(copying->call->map, user->name, &identity,
                            copying->msg);
-    if (rc == 0 && local != NULL) {
+    if (rc == 0 && local != nullptr) {
         entry = *local;
     } else if (rc == 0) {
         rc = add_client(copying, user, &entry);
@@ -356,7 +357,7 @@ static bool is_original_idle(const struct copying *copying,
 {
     for (size_t i = 0; is_copy(copying, local) && i < copying->all->n_user;
          i++) {
-        if (copying->all->user[i]->s3 == NULL &&
+        if (copying->all->user[i]->s3 == nullptr &&
             strcmp(copying->all->user[i]->name, local->name) == 0) {
             return true;
         }
@@ -372,11 +373,11 @@ static bool has_lost_copy(const struct copying *copying,
     const Gabion__RemovedCopies *removed = copying->all->removed;
     const Gabion__S3Identity *identity = local->s3.identity;
 
-    for (size_t i = 0; removed != NULL && i < removed->n_copy; i++) {
+    for (size_t i = 0; removed != nullptr && i < removed->n_copy; i++) {
         uint64_t id = removed->copy[i]->source_id;
 
         if (id != 0 && (id == local->id ||
-                        (identity != NULL && id == identity->source_id))) {
+                        (identity != nullptr && id == identity->source_id))) {
             return true;
         }
     }
@@ -388,7 +389,7 @@ static bool is_revoked(const struct copying *copying,
                        const struct cluster_client_entry *local)
 {
     return cluster_revoked_has_user(copying->news, local->id) ||
-           (local->s3.identity != NULL &&
+           (local->s3.identity != nullptr &&
             cluster_revoked_has_user(copying->news,
                                      local->s3.identity->source_id));
 }
@@ -420,13 +421,13 @@ static int revoke_user(struct copying *copying,
     int rc = stamp(copying, user);
 
     local = cluster_map_client(call->map, user->id);
-    if (rc != 0 || local == NULL || !cluster_s3_is_user(local)) {
+    if (rc != 0 || local == nullptr || !cluster_s3_is_user(local)) {
         return rc;
     }
     if (may_return) {
-        rc = s3_identity_save_copy(call, local, NULL, copying->msg);
+        rc = s3_identity_save_copy(call, local, nullptr, copying->msg);
     } else if (!local->s3.owns_client) {
-        rc = s3_identity_save(call, local, NULL, copying->msg);
+        rc = s3_identity_save(call, local, nullptr, copying->msg);
     }
     return rc == 0 && local->s3.owns_client
                ? client_remove(call->rpc, call->map, local->name, copying->msg)
@@ -475,7 +476,7 @@ static bool is_outdated(const struct copying *copying)
             return true;
         }
     }
-    for (size_t i = 0; removed != NULL && i < removed->n_copy; i++) {
+    for (size_t i = 0; removed != nullptr && i < removed->n_copy; i++) {
         if (removed->copy[i]->source == copying->all->cluster &&
             removed->copy[i]->source_version > copying->all->version) {
             return true;
@@ -493,12 +494,13 @@ static bool is_failback(const struct copying *copying)
     for (size_t i = 0; i < all->n_user; i++) {
         const Gabion__S3User *user = all->user[i]->s3;
 
-        if (user != NULL && user->identity != NULL &&
+        if (user != nullptr && user->identity != nullptr &&
             user->identity->source == own) {
             return true;
         }
     }
-    for (size_t i = 0; all->removed != NULL && i < all->removed->n_copy; i++) {
+    for (size_t i = 0; all->removed != nullptr && i < all->removed->n_copy;
+         i++) {
         if (all->removed->copy[i]->source == own) {
             return true;
         }
@@ -523,7 +525,7 @@ static int copy_users(struct copying *copying)
     for (size_t i = 0; rc == 0 && i < copying->all->n_user; i++) {
         const Gabion__Client *user = copying->all->user[i];
 
-        if (user->s3 != NULL && user->s3->identity != NULL &&
+        if (user->s3 != nullptr && user->s3->identity != nullptr &&
             role_is_name(user->name)) {
             rc = copy_user(copying, user);
         }
@@ -572,7 +574,7 @@ int carry_identities_apply(struct tree_call *call,
     int rc;
 
     /* A cluster's own backup is older than its map. */
-    if (copying.all == NULL || copying.all->cluster == call->map->id ||
+    if (copying.all == nullptr || copying.all->cluster == call->map->id ||
         copying.all->n_user > MAP_CLIENTS_MAX) {
         return 0;
     }
@@ -585,7 +587,7 @@ int carry_identities_apply(struct tree_call *call,
     }
     if (rc == -ENOKEY) {
         rc = (flags & CARRY_IS_TRUSTED) != 0 || has_copies(&copying)
-                 ? follow(&copying, carried, NULL, false)
+                 ? follow(&copying, carried, nullptr, false)
                  : 0;
     } else if (rc == 0) {
         rc = s3_master_prepare(call, &copying.masters.ours, msg);

@@ -17,7 +17,7 @@ PROPERTY_ASSERT(LEGAL_HOLD, SEND, COPY);
 bool carry_locks_is_copy(const Gabion__InodeInfo *live)
 {
     return live->error == 0 && live->attr->is_retained &&
-           live->retention != NULL && live->retention->is_copy;
+           live->retention != nullptr && live->retention->is_copy;
 }
 
 int carry_locks_put(struct op_queue *queue,
@@ -26,11 +26,11 @@ int carry_locks_put(struct op_queue *queue,
 {
     const Gabion__Retention *native =
         live->attr->is_retained && !carry_locks_is_copy(live) ? live->retention
-                                                              : NULL;
+                                                              : nullptr;
     uint64_t file = live->attr->ino;
     unsigned flags = BULK_BYPASSES_GOVERNANCE; /* to become compliance */
 
-    if (native == NULL) {
+    if (native == nullptr) {
         lock.is_copy = true;
         return bulk_set_retention(queue, file, lock, 0);
     }
@@ -98,9 +98,9 @@ static int note_changes(struct way *way, const struct diff *diff)
     for (size_t i = 0; rc == 0 && i < diff->n_names; i++) {
         const struct diff_name *name = &diff->names[i];
         const struct tree_name *from = name->in[DIFF_SOURCE];
-        bool moves = name->in[DIFF_GOAL] != NULL;
+        bool moves = name->in[DIFF_GOAL] != nullptr;
 
-        if (from != NULL &&
+        if (from != nullptr &&
             (S_ISREG(name->inode->type) || moves || name->is_replaced)) {
             rc = note(way, name->inode->ino, moves ? 0 : from->parent->ino);
         }
@@ -257,7 +257,7 @@ static int list_locks(struct client *client,
 
 static bool is_listed(const struct locked_files *files, uint64_t ino)
 {
-    return SEARCH(files->inos, files->n, by_u64, ino) != NULL;
+    return SEARCH(files->inos, files->n, by_u64, ino) != nullptr;
 }
 
 static int sweep_chunk(void *context, size_t first, size_t n)
@@ -271,7 +271,7 @@ static int sweep_chunk(void *context, size_t first, size_t n)
     for (size_t i = first; i < first + n; i++) {
         uint64_t ino = sweep->files.inos[i];
 
-        if (tree_find(&sweep->tree, ino) != NULL &&
+        if (tree_find(&sweep->tree, ino) != nullptr &&
             !is_listed(&sweep->skipped, ino)) {
             live.inos[live.n++] = ino;
         }
@@ -294,7 +294,7 @@ static int run_sweep(struct sweep sweep, uint64_t snapshot, uint64_t root)
         rc = list_locks(sweep.client, snapshot, snapshot,
                         GABION__CHANGE_SCOPE__SCOPE_ALL_LOCKS, &sweep.files);
     }
-    if (rc == 0 && sweep.files.n > 0 && sweep.yield != NULL &&
+    if (rc == 0 && sweep.files.n > 0 && sweep.yield != nullptr &&
         sweep.yield->present != 0) {
         rc = list_locks(sweep.client, snapshot, sweep.yield->present,
                         sweep.yield->numbers_locks
@@ -355,7 +355,7 @@ static bool can_yield(const struct carry_yield *yield,
 {
     const Gabion__Retention *lock = live->retention;
 
-    return live->error == 0 && live->attr->is_retained && lock != NULL &&
+    return live->error == 0 && live->attr->is_retained && lock != nullptr &&
            !lock->is_copy &&
            (lock->until_ms <= yield->now_ms ||
             (yield->has_whole_periods &&

@@ -19,7 +19,7 @@ static Gabion__S3Key *translate(const Gabion__S3Key *entry,
 
     gabion__s3_key__init(key);
     key->access_key = entry->access_key;
-    if (masters == NULL || !cluster_revoked_has_pair(entry) ||
+    if (masters == nullptr || !cluster_revoked_has_pair(entry) ||
         cluster_s3_key_secret(&masters->theirs, entry, secret) != 0 ||
         !access_key_is_secret(secret) ||
         s3_identity_seal_key(arena, &masters->ours, pair, key) != 0) {
@@ -42,8 +42,8 @@ static void find_keys(const Gabion__RemovedCopies *own,
             cluster_revoked_find_key(own, entry->access_key);
 
         if (cluster_revoked_is_key(entry) &&
-            (known == NULL ||
-             (masters != NULL && !cluster_revoked_has_pair(known) &&
+            (known == nullptr ||
+             (masters != nullptr && !cluster_revoked_has_pair(known) &&
               cluster_revoked_has_pair(entry)))) {
             news->key[news->n_key++] = translate(entry, masters, arena);
         }
@@ -77,7 +77,7 @@ Gabion__RemovedCopies *carry_revoked_find(const struct cluster_map *map,
 {
     static const Gabion__RemovedCopies none = GABION__REMOVED_COPIES__INIT;
     const Gabion__RemovedCopies *theirs =
-        all->removed != NULL ? all->removed : &none;
+        all->removed != nullptr ? all->removed : &none;
     const Gabion__RemovedCopies *own = map->removed_copies;
     Gabion__RemovedCopies *news = ARENA_NEW(arena, Gabion__RemovedCopies, 1);
 
@@ -92,7 +92,7 @@ Gabion__RemovedCopies *carry_revoked_find(const struct cluster_map *map,
     for (size_t i = 0; i < all->n_user; i++) {
         const Gabion__Client *user = all->user[i];
 
-        if (user->s3 != NULL && user->s3->identity != NULL &&
+        if (user->s3 != nullptr && user->s3->identity != nullptr &&
             cluster_revoked_has_user(own, user->s3->identity->source_id)) {
             add_user(own, user->id, user->name, arena, news);
         }
@@ -111,7 +111,8 @@ static int sweep_user(const struct tree_call *call,
     int rc = 0;
 
     if (s3_identity_drop_revoked(identity, news,
-                                 masters != NULL ? &masters->ours : NULL) > 0) {
+                                 masters != nullptr ? &masters->ours
+                                                    : nullptr) > 0) {
         rc = s3_identity_save(call, user, identity, msg);
     }
     arena_close(&arena);
@@ -138,7 +139,7 @@ int carry_revoked_apply(struct tree_call *call,
     if (rc == 0 && call->map->feature_level >= FEATURE_LEVEL_REVOKED_KEYS) {
         gabion__change_s3_user__init(&change);
         change.revoked = news;
-        rc = CALL_CHANGE_CLIENT(TO_PLANNER(call->rpc, call->map, msg), NULL,
+        rc = CALL_CHANGE_CLIENT(TO_PLANNER(call->rpc, call->map, msg), nullptr,
                                 .s3 = &change);
     }
     return rc != 0 ? rc : newest_map(call->rpc, &call->map);

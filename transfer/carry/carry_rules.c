@@ -74,7 +74,7 @@ static const struct rule *find(const struct rules *rules, uint64_t key)
 
 static int list_quotas(struct work *work)
 {
-    Gabion__ListQuotasReply *list = NULL;
+    Gabion__ListQuotasReply *list = nullptr;
     Gabion__CarriedRule value;
     int rc = usage_client_list_quotas(&work->usage, false, &list);
 
@@ -86,13 +86,13 @@ static int list_quotas(struct work *work)
             rc = add(&work->present, list->quota[i]->id, value);
         }
     }
-    gabion__list_quotas_reply__free_unpacked(list, NULL);
+    gabion__list_quotas_reply__free_unpacked(list, nullptr);
     return rc;
 }
 
 static int list_trash_rules(struct work *work)
 {
-    struct trash_pages list = { NULL, 0 };
+    struct trash_pages list = { nullptr, 0 };
     Gabion__CarriedRule value;
     int rc = trash_view_read(&work->trash, true, &list);
 
@@ -166,7 +166,7 @@ static int add_located(struct arena *arena,
     Gabion__CarriedRule *value = ARENA_NEW(arena, Gabion__CarriedRule, 1);
     char *path = tree_name_path(node->names, "/");
 
-    if (path == NULL) {
+    if (path == nullptr) {
         return -ENOMEM;
     }
     *value = rule->value;
@@ -193,7 +193,7 @@ int carry_rules_read(const struct carry_tree *tree,
     carried->rule = ARENA_NEW(tree->arena, Gabion__CarriedRule *, rules.n + 1);
     for (size_t i = 0; rc == 0 && i < rules.n; i++) {
         node = tree_find(&goal, rules.items[i].key / 2);
-        rc = node != NULL
+        rc = node != nullptr
                  ? add_located(tree->arena, node, &rules.items[i], carried)
                  : 0;
     }
@@ -222,7 +222,7 @@ static int put_quota(struct work *work,
 
     gabion__quota__init(&quota);
     quota.id = ino;
-    if (value != NULL) {
+    if (value != nullptr) {
         (void)snprintf(path, sizeof path, "%s%s%s", top,
                        top[1] != '\0' && value->path[0] != '\0' ? "/" : "",
                        value->path);
@@ -232,7 +232,7 @@ static int put_quota(struct work *work,
     }
     op.action = GABION__USAGE_ACTION__USAGE_SET_QUOTA;
     op.quota = &quota;
-    rc = usage_client_change(&work->usage, 0, &op, NULL);
+    rc = usage_client_change(&work->usage, 0, &op, nullptr);
     if (rc == -EUSERS) {
         (void)fprintf(stderr,
                       "gabion: warning: a quota in %s is not copied: this "
@@ -252,9 +252,9 @@ static int put(struct work *work,
     const struct rule *old = find(&work->present, key);
     Gabion__TrashRule rule = GABION__TRASH_RULE__INIT;
 
-    if (old == NULL
-            ? value == NULL
-            : value != NULL && value->bytes_max == old->value.bytes_max &&
+    if (old == nullptr
+            ? value == nullptr
+            : value != nullptr && value->bytes_max == old->value.bytes_max &&
                   value->files_max == old->value.files_max &&
                   value->keep_s == old->value.keep_s) {
         return 0;
@@ -262,8 +262,8 @@ static int put(struct work *work,
     if (key % 2 == 0) {
         return put_quota(work, key / 2, value);
     }
-    rule.is_set = value != NULL;
-    rule.keep_s = value != NULL ? value->keep_s : 0;
+    rule.is_set = value != nullptr;
+    rule.keep_s = value != nullptr ? value->keep_s : 0;
     trash_rules_close(&work->trash.rules); /* earlier changes outdate them */
     return trash_put_rule(&work->trash, key / 2, &rule);
 }
@@ -274,15 +274,15 @@ static int end_copy(struct work *work, uint64_t key)
     char path[PATH_MAX];
     int rc;
 
-    if (find(&work->present, key) == NULL) {
+    if (find(&work->present, key) == nullptr) {
         return 0;
     }
-    rc =
-        tree_path_of(work->call.rpc, work->call.map, key / 2, NULL, path, NULL);
+    rc = tree_path_of(work->call.rpc, work->call.map, key / 2, nullptr, path,
+                      nullptr);
     /* A directory in the trash keeps its rule for its contents. */
     if (rc == 0 ? path_is_within(path, work->tree->path)
                 : rc == -ENOENT && key % 2 == 0) {
-        return put(work, key, NULL);
+        return put(work, key, nullptr);
     }
     return rc == -ENOENT || rc == -ENAMETOOLONG ? 0 : rc;
 }
@@ -315,7 +315,7 @@ static int apply_update(struct work *work, void *context)
         memcpy(&key, update->copied.data + i * sizeof key, sizeof key);
         key = le64toh(key);
         has_trash |= key % 2 != 0;
-        rc = find(&update->wanted, key) == NULL ? end_copy(work, key) : 0;
+        rc = find(&update->wanted, key) == nullptr ? end_copy(work, key) : 0;
     }
     rc = rc != 0 ? rc : list_as_copied(work->tree, &update->wanted);
     for (size_t i = 0; rc == 0 && i < update->wanted.n; i++) {
@@ -337,12 +337,12 @@ static int add_wanted(const struct carry_tree *tree,
     struct inspection one = { .n = 1, .inos = { tree->root } };
     int rc = 0;
 
-    while (rc == 0 && rest != NULL && *rest != '\0') {
+    while (rc == 0 && rest != nullptr && *rest != '\0') {
         ProtobufCBinaryData name;
 
         one.names[0] = strsep(&rest, "/");
         name = wire_text(one.names[0]);
-        rc = validate_name(&name, NULL) == 0
+        rc = validate_name(&name, nullptr) == 0
                  ? inspect_all(bulk_meta(tree->client), &one)
                  : -EBADMSG;
         if (rc == 0 &&

@@ -46,10 +46,10 @@ void carry_users_read(const struct cluster_map *map,
 static bool changes_map(const struct cluster_map *map,
                         const Gabion__UserAlias *user)
 {
-    return cluster_aliases_find(map, user->id) != NULL
+    return cluster_aliases_find(map, user->id) != nullptr
                ? user->name[0] == '\0'
                : user->name[0] != '\0' &&
-                     cluster_map_client(map, user->id) == NULL &&
+                     cluster_map_client(map, user->id) == nullptr &&
                      !cluster_revoked_has_user(map->removed_copies, user->id);
 }
 
@@ -58,7 +58,7 @@ int carry_users_apply(const struct tree_call *call,
                       const Gabion__Carried *later,
                       struct errmsg *msg)
 {
-    size_t n = carried->n_user + (later != NULL ? later->n_user : 0);
+    size_t n = carried->n_user + (later != nullptr ? later->n_user : 0);
     struct arena arena = { 0 };
     Gabion__UserAlias **users = ARENA_NEW(&arena, Gabion__UserAlias *, n + 1);
     bool has_change = false;
@@ -70,7 +70,7 @@ int carry_users_apply(const struct tree_call *call,
         has_change |= changes_map(call->map, users[i]);
     }
     if (has_change) {
-        rc = CALL_CHANGE_CLIENT(TO_PLANNER(call->rpc, call->map, msg), NULL,
+        rc = CALL_CHANGE_CLIENT(TO_PLANNER(call->rpc, call->map, msg), nullptr,
                                 .alias = users, .n_alias = n);
     }
     arena_close(&arena);

@@ -26,8 +26,8 @@ int command_find_version(const struct command_run *run,
     char *path;
     int rc;
 
-    if (at == NULL || at == operand || at[1] == '\0' ||
-        strchr(at, '/') != NULL) {
+    if (at == nullptr || at == operand || at[1] == '\0' ||
+        strchr(at, '/') != nullptr) {
         errmsg_set(run->msg,
                    "'%s' does not name a snapshot: write PATH@NAME, such as "
                    "/home/ann@monday",
@@ -35,9 +35,9 @@ int command_find_version(const struct command_run *run,
         return -EINVAL;
     }
     path = strndup(operand, (size_t)(at - operand));
-    rc = path != NULL ? tree_path_find(run->cluster.rpc, run->cluster.map, path,
-                                       &ret_version->live, run->msg)
-                      : -ENOMEM;
+    rc = path != nullptr ? tree_path_find(run->cluster.rpc, run->cluster.map,
+                                          path, &ret_version->live, run->msg)
+                         : -ENOMEM;
     free(path);
     if (rc == -ENOTDIR) { /* a file has replaced one of its directories */
         ret_version->live.ino = 0;

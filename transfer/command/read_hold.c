@@ -31,7 +31,7 @@ static Gabion__SnapshotReader running_reader(const struct read_hold *hold)
     gabion__snapshot_reader__init(&reader);
     reader.id = hold->id;
     reader.hold_s = HOLD_S;
-    reader.keep_s = hold->path != NULL ? KEEP_S : 0;
+    reader.keep_s = hold->path != nullptr ? KEEP_S : 0;
     return reader;
 }
 
@@ -68,7 +68,8 @@ int read_hold_add(struct read_hold *hold, uint64_t number)
     int rc;
 
     if (reader.id == 0) {
-        reader.id = hold->path != NULL ? id_of_path(hold->path) : random_id();
+        reader.id =
+            hold->path != nullptr ? id_of_path(hold->path) : random_id();
     }
     rc = set_reader(hold, reader, number, &why);
     if (rc == 0 && hold->id == 0) {

@@ -26,7 +26,7 @@ static int find_path(const struct conversion *work,
                      char ret_path[PATH_MAX])
 {
     int rc = tree_path_of(work->call.rpc, work->call.map, directory, hint,
-                          ret_path, NULL);
+                          ret_path, nullptr);
 
     if (rc != 0) {
         ret_path[0] = '\0';
@@ -60,7 +60,7 @@ static int check_volume(const struct conversion *work,
         strcmp(work->directory.path, path) == 0) {
         return rc;
     }
-    if (strstr(path, "/" TEMPORARY_OF_CONVERT) != NULL) {
+    if (strstr(path, "/" TEMPORARY_OF_CONVERT) != nullptr) {
         errmsg_set(work->msg, "finish the conversion of %s first",
                    client->confines.path);
         return -EBUSY;
@@ -80,7 +80,7 @@ int convert_check_users(const struct conversion *work)
     const struct cluster_map *map = work->call.map;
     const struct snapshot_client cluster = { .rpc = work->call.rpc,
                                              .map = map };
-    Gabion__ListSnapshotsReply *list = NULL;
+    Gabion__ListSnapshotsReply *list = nullptr;
     Gabion__Attr parent;
     int rc = bulk_get_attr(bulk_meta(work->client), work->attr.parent, &parent);
 
@@ -93,7 +93,7 @@ int convert_check_users(const struct conversion *work)
         rc = snapshot_client_list(&cluster, true, &list, work->msg);
     }
     for (size_t i = 0; rc == 0 && i < list->n_schedule; i++) {
-        if (list->schedule[i]->mirror != NULL) {
+        if (list->schedule[i]->mirror != nullptr) {
             rc = check_mirror(work, list->schedule[i]);
         }
     }
@@ -120,9 +120,9 @@ int convert_check_entry(const struct conversion *work,
         const char *slash =
             volume->number == realm && realm != ino_realm(work->attr.parent)
                 ? strrchr(volume->path, '/')
-                : NULL;
+                : nullptr;
 
-        if (slash != NULL && strcmp(slash + 1, work->name) == 0) {
+        if (slash != nullptr && strcmp(slash + 1, work->name) == 0) {
             return 0;
         }
     }

@@ -92,7 +92,7 @@ static bool is_committed(const struct conversion *work)
 static int delete_snapshots(const struct command_run *run,
                             const struct conversion *work)
 {
-    Gabion__ListSnapshotsReply *list = NULL;
+    Gabion__ListSnapshotsReply *list = nullptr;
     int rc = snapshot_client_list(&run->cluster, false, &list, work->msg);
 
     for (size_t i = 0; rc == 0 && i < list->n_snapshot; i++) {
@@ -144,7 +144,7 @@ static int find_copies(const struct conversion *work, const struct diff *diff)
 static int copy_tree(const struct command_run *run, struct conversion *work)
 {
     struct diff_root roots[DIFF_SIDES] = { 0 };
-    Gabion__Snapshot *snapshot = NULL;
+    Gabion__Snapshot *snapshot = nullptr;
     struct apply_totals unused;
     struct diff diff = { 0 };
     const struct apply_config config = { .client = work->client,
@@ -178,7 +178,7 @@ static int copy_tree(const struct command_run *run, struct conversion *work)
         rc = succession_run(&config, work->call, work->msg);
     }
     diff_close(&diff);
-    gabion__snapshot__free_unpacked(snapshot, NULL);
+    gabion__snapshot__free_unpacked(snapshot, nullptr);
     return rc != 0 ? rc : delete_snapshots(run, work);
 }
 
@@ -294,7 +294,7 @@ static int prepare(struct conversion *work)
         rc = consent_ask("the directory is read-only while it is copied. "
                          "Programs must then open its files again, and hard "
                          "links to files outside it are split",
-                         tree_call_option(&work->call, "yes") != NULL,
+                         tree_call_option(&work->call, "yes") != nullptr,
                          work->msg);
     }
     if (rc == 0 && !is_committed(work)) {
@@ -392,7 +392,7 @@ int command_convert(const struct command_run *run)
 /* Snapshots of the directory may be the base of a transfer. */
 static int check_no_snapshots(const struct command_run *run, uint64_t directory)
 {
-    Gabion__ListSnapshotsReply *list = NULL;
+    Gabion__ListSnapshotsReply *list = nullptr;
     int rc = snapshot_client_list(&run->cluster, false, &list, run->msg);
 
     for (size_t i = 0; rc == 0 && i < list->n_snapshot; i++) {

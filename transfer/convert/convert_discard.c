@@ -14,8 +14,8 @@ static bool is_of_tree(const struct tree *tree, const Gabion__TrashEntry *entry)
 {
     const struct tree_node *node = tree_find(tree, entry->ino);
 
-    for (const struct tree_name *name = node != NULL ? node->names : NULL;
-         name != NULL; name = name->next) {
+    for (const struct tree_name *name = node != nullptr ? node->names : nullptr;
+         name != nullptr; name = name->next) {
         const ProtobufCBinaryData text = wire_text(name->text);
         uint8_t space[TRASH_KEY_MAX];
         const ProtobufCBinaryData key =

@@ -51,5 +51,5 @@ void convert_unlock(struct conversion *work)
         fs_whole_unlock(work->mutexes[--work->n_mutexes]);
     }
     free(work->mutexes);
-    work->mutexes = NULL;
+    work->mutexes = nullptr;
 }

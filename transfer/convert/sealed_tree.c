@@ -33,7 +33,7 @@ static int add_inode(struct sealed_tree *sealed, uint64_t ino)
 static int add_entry(void *context, const struct tree_entry *entry)
 {
     struct sealed_tree *sealed = context;
-    bool is_known = tree_find(&sealed->tree, entry->ino) != NULL;
+    bool is_known = tree_find(&sealed->tree, entry->ino) != nullptr;
     const struct tree_name *unused;
     int rc = tree_add(&sealed->tree, entry, &unused);
 
@@ -78,7 +78,7 @@ static int examine_chunk(void *context, size_t first, size_t n)
 static int descend(struct level *level)
 {
     struct sealed_tree *sealed = level->sealed;
-    struct tree_node **directories = NULL;
+    struct tree_node **directories = nullptr;
     size_t n = 0;
     int rc =
         parallel_for_chunks(PARALLEL_THREADS, sealed->n_inodes - level->first,
@@ -128,7 +128,7 @@ bool sealed_tree_is_shared(const struct sealed_inode *inode)
 {
     uint32_t n_names = 0;
 
-    for (const struct tree_name *name = inode->node->names; name != NULL;
+    for (const struct tree_name *name = inode->node->names; name != nullptr;
          name = name->next) {
         n_names++;
     }
@@ -185,10 +185,11 @@ static int add_removals(struct op_queue *queue,
 
     for (size_t i = sealed->n_inodes; rc == 0 && i-- > 0;) {
         const struct sealed_inode *inode = &sealed->inodes[i];
-        const struct tree_name *name =
-            inode->is_directory == of_directories ? inode->node->names : NULL;
+        const struct tree_name *name = inode->is_directory == of_directories
+                                           ? inode->node->names
+                                           : nullptr;
 
-        for (; rc == 0 && name != NULL; name = name->next) {
+        for (; rc == 0 && name != nullptr; name = name->next) {
             rc = add_removal(queue, inode, name->parent->ino, name->text);
         }
     }

@@ -43,7 +43,7 @@ struct diff_inode *diff_get_inode(struct diff *diff,
 {
     struct diff_inode *inode = diff_find(diff, ino);
 
-    if (inode == NULL && (inode = calloc(1, sizeof *inode)) != NULL) {
+    if (inode == nullptr && (inode = calloc(1, sizeof *inode)) != nullptr) {
         inode->ino = ino;
         inode->type = type & S_IFMT;
         hash_table_insert(&diff->inodes, &inode->link, hash_u64(ino));
@@ -61,8 +61,8 @@ static int collect(void *context, const struct tree_entry *entry)
                                   diff_get_inode(diff, entry->ino, entry->type),
                               .is_replaced = collector->is_replaced };
     struct tree_node *unused;
-    int rc =
-        name.inode != NULL ? ARRAY_GROW(&diff->names, diff->n_names) : -ENOMEM;
+    int rc = name.inode != nullptr ? ARRAY_GROW(&diff->names, diff->n_names)
+                                   : -ENOMEM;
 
     if (rc == 0) {
         rc = tree_add(&diff->trees[side], entry, &name.in[side]);
@@ -71,7 +71,7 @@ static int collect(void *context, const struct tree_entry *entry)
         return rc;
     }
     diff->names[diff->n_names++] = name;
-    if (collector->progress != NULL) {
+    if (collector->progress != nullptr) {
         progress_show(collector->progress, collector->n_examined, diff->n_names,
                       "listing directories");
     }
@@ -117,11 +117,11 @@ static int add_inode_change(struct diff *diff,
 {
     struct diff_inode *inode;
 
-    if (tree_find(&diff->trees[DIFF_GOAL], change->ino) == NULL) {
+    if (tree_find(&diff->trees[DIFF_GOAL], change->ino) == nullptr) {
         return 0;
     }
     inode = diff_get_inode(diff, change->ino, change->type);
-    if (inode == NULL) {
+    if (inode == nullptr) {
         return -ENOMEM;
     }
     inode->has_other_data |= change->has_other_data != 0;
@@ -137,8 +137,8 @@ static int add_entry_change(struct diff *diff,
                                             .has_other_attr = true };
     int rc;
 
-    if (tree_find(&diff->trees[DIFF_SOURCE], change->parent) == NULL ||
-        tree_find(&diff->trees[DIFF_GOAL], change->parent) == NULL) {
+    if (tree_find(&diff->trees[DIFF_SOURCE], change->parent) == nullptr ||
+        tree_find(&diff->trees[DIFF_GOAL], change->parent) == nullptr) {
         return 0;
     }
     rc = add_inode_change(diff, &directory);
@@ -199,7 +199,7 @@ static int add_roots(struct diff *diff, const struct diff_root *roots)
         diff_get_inode(diff, roots[DIFF_GOAL].ino, roots[DIFF_GOAL].type);
     int rc = 0;
 
-    if (root == NULL) {
+    if (root == nullptr) {
         return -ENOMEM;
     }
     root->is_new = roots[DIFF_GOAL].snapshot != 0;
@@ -222,16 +222,16 @@ static int expand(struct collector *collector, size_t end)
 {
     struct diff *diff = collector->diff;
     enum diff_side side = collector->side;
-    struct tree_node **directories = NULL;
+    struct tree_node **directories = nullptr;
     size_t n = 0;
     int rc = 0;
 
     for (size_t i = collector->n_examined; rc == 0 && i < end; i++) {
         struct diff_inode *inode = diff->names[i].inode;
 
-        if (diff->names[i].in[side] == NULL ||
+        if (diff->names[i].in[side] == nullptr ||
             (has_one_root(diff) &&
-             tree_find(other_tree(diff, side), inode->ino) != NULL)) {
+             tree_find(other_tree(diff, side), inode->ino) != nullptr)) {
             continue;
         }
         inode->is_new |= side == DIFF_GOAL;
@@ -278,7 +278,7 @@ static void pair_names(struct diff *diff)
     size_t n = 0;
 
     for (size_t i = 0; i < diff->n_names; i++) {
-        if (names[i].in[DIFF_SOURCE] != NULL && !names[i].inode->is_new) {
+        if (names[i].in[DIFF_SOURCE] != nullptr && !names[i].inode->is_new) {
             names[i].next_unpaired = names[i].inode->unpaired;
             names[i].inode->unpaired = i + 1;
         }
@@ -286,16 +286,16 @@ static void pair_names(struct diff *diff)
     for (size_t i = 0; i < diff->n_names; i++) {
         struct diff_inode *inode = names[i].inode;
 
-        if (names[i].in[DIFF_SOURCE] == NULL && inode->unpaired != 0) {
+        if (names[i].in[DIFF_SOURCE] == nullptr && inode->unpaired != 0) {
             struct diff_name *removed = &names[inode->unpaired - 1];
 
             removed->in[DIFF_GOAL] = names[i].in[DIFF_GOAL];
             inode->unpaired = removed->next_unpaired;
-            names[i].inode = NULL;
+            names[i].inode = nullptr;
         }
     }
     for (size_t i = 0; i < diff->n_names; i++) {
-        if (names[i].inode != NULL) {
+        if (names[i].inode != nullptr) {
             names[n++] = names[i];
         }
     }

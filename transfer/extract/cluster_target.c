@@ -45,10 +45,10 @@ static int make_temporary(const struct tree_path *path,
     struct fs_info info = { 0 };
     int rc = -ENOENT;
 
-    if (strchr(path->path + path->directory_length + 1, '/') == NULL) {
+    if (strchr(path->path + path->directory_length + 1, '/') == nullptr) {
         rc = fs_whole_mkdir(config->client,
                             (struct fs_name){ path->directory, name },
-                            &properties, NULL, &info);
+                            &properties, nullptr, &info);
     }
     config->root = info.ino;
     return rc;
@@ -88,7 +88,7 @@ int cluster_target_write(struct extraction *extraction,
                    "%.*s/" EXTRACT_TEMPORARY "%016" PRIx64,
                    (int)path->directory_length, path->path, random_id());
     config.root = path->ino;
-    config.progress = NULL; /* the extraction shows it */
+    config.progress = nullptr; /* the extraction shows it */
     rc = path->ino != 0
              ? check_empty(extraction, path, config.client)
              : describe(path, make_temporary(path, name, &config), msg);

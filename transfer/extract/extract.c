@@ -62,8 +62,8 @@ int extract_check_backup(struct merged_tree *tree,
     int rc = part_reader_open(reader, backup, msg);
 
     if (rc == 0) {
-        rc = tree != NULL ? mark_lost(tree, reader->stream, msg)
-                          : stream_reader_verify(reader->stream);
+        rc = tree != nullptr ? mark_lost(tree, reader->stream, msg)
+                             : stream_reader_verify(reader->stream);
     }
     return part_reader_close(reader, rc, msg);
 }
@@ -72,14 +72,14 @@ static int select_path(struct extraction *extraction,
                        const char *root,
                        const char *snapshot)
 {
-    const char *path = extraction->path != NULL ? extraction->path : "";
+    const char *path = extraction->path != nullptr ? extraction->path : "";
     struct merged_inode *top;
 
     if (*path == '/' && *root == '/' && path_is_within(path, root)) {
         path += strlen(root);
     }
     top = merged_tree_find(&extraction->tree, path);
-    if (top == NULL) {
+    if (top == nullptr) {
         errmsg_set(extraction->msg, "%s@%s does not contain '%s'", root,
                    snapshot, path + strspn(path, "/"));
         return -ENOENT;
@@ -128,7 +128,7 @@ static int select_nodes(struct extraction *extraction,
     size_t pass = extraction->pass;
 
     extraction->wanted = calloc(plan->n_nodes, sizeof(bool));
-    if (extraction->wanted == NULL) {
+    if (extraction->wanted == nullptr) {
         return -ENOMEM;
     }
     for (size_t i = 0; i < plan->n_nodes; i++) {
@@ -147,11 +147,11 @@ static int open_pass(struct extraction *extraction)
     const struct stream_plan *plan;
     int rc;
 
-    if (extraction->path != NULL && !needs_pass(&extraction->tree, pass)) {
+    if (extraction->path != nullptr && !needs_pass(&extraction->tree, pass)) {
         extraction->pass++;
         return 0;
     }
-    reader->is_selective = extraction->path != NULL;
+    reader->is_selective = extraction->path != nullptr;
     rc =
         part_reader_open(reader, archive_chain_member(extraction->backup, pass),
                          extraction->msg);
@@ -170,10 +170,10 @@ static int open_pass(struct extraction *extraction)
 static int close_pass(struct extraction *extraction, int rc)
 {
     extraction->pass++;
-    extraction->stream = NULL;
+    extraction->stream = nullptr;
     free(extraction->wanted);
-    extraction->wanted = NULL;
-    return extraction->reader != NULL
+    extraction->wanted = nullptr;
+    return extraction->reader != nullptr
                ? part_reader_close(extraction->reader, rc, extraction->msg)
                : rc;
 }
@@ -212,7 +212,7 @@ int extract_next(struct extraction *extraction,
     int rc = 0;
 
     while (rc == 0 && extraction->pass < extraction->tree.n_passes) {
-        if (extraction->stream == NULL) {
+        if (extraction->stream == nullptr) {
             rc = open_pass(extraction);
             continue;
         }
@@ -277,8 +277,8 @@ int extract_open_stream(struct extraction *extraction,
 
 int extract_close(struct extraction *extraction, int rc)
 {
-    if (extraction->reader != NULL) {
-        extraction->reader->meter = NULL;
+    if (extraction->reader != nullptr) {
+        extraction->reader->meter = nullptr;
     }
     stream_plan_close(&extraction->plan);
     merged_tree_close(&extraction->tree);

@@ -57,7 +57,7 @@ static const struct stream_name *name_of(const struct local_target *local,
                                          uint32_t index)
 {
     return index > 0 ? &local->plan->names[local->plan->nodes[index].first_name]
-                     : NULL;
+                     : nullptr;
 }
 
 /* The path of one name of a node, in `paths`. */
@@ -66,16 +66,16 @@ static const char *path_of(struct local_target *local,
                            size_t which)
 {
     const struct stream_name *last =
-        index > 0 ? name_of(local, index) + which : NULL;
+        index > 0 ? name_of(local, index) + which : nullptr;
     size_t end = 0;
     char *path;
 
-    for (const struct stream_name *name = last; name != NULL;
+    for (const struct stream_name *name = last; name != nullptr;
          name = name_of(local, name->parent[STREAM_GOAL])) {
         end += 1 + strlen(name->text[STREAM_GOAL]);
     }
     path = ARENA_NEW(&local->paths, char, end + 1);
-    for (const struct stream_name *name = last; name != NULL;
+    for (const struct stream_name *name = last; name != nullptr;
          name = name_of(local, name->parent[STREAM_GOAL])) {
         size_t length = strlen(name->text[STREAM_GOAL]);
 
@@ -154,7 +154,7 @@ static int prepare_root(struct local_target *local)
                        "%.*s" EXTRACT_TEMPORARY "XXXXXX",
                        (int)(store_last_component(local->path) - local->path),
                        local->path);
-        if (mkdtemp(local->temporary) == NULL) {
+        if (mkdtemp(local->temporary) == nullptr) {
             return -errno;
         }
         local->tree.root =
@@ -169,7 +169,7 @@ static int prepare_root(struct local_target *local)
     (void)fremovexattr(local->tree.root, ACL_XATTR_DEFAULT);
     (void)fremovexattr(local->tree.root, ACL_XATTR_ACCESS);
     local->nodes = calloc(local->plan->n_nodes, sizeof *local->nodes);
-    return local->nodes != NULL ? 0 : -ENOMEM;
+    return local->nodes != nullptr ? 0 : -ENOMEM;
 }
 
 /* The tree may have been the root of a filesystem too. */
@@ -441,7 +441,7 @@ static int fill_root(struct local_target *local, struct extraction *extraction)
     struct stream_record record = { .kind = STREAM_INODE };
     int rc;
 
-    assert(local->nodes != NULL);
+    assert(local->nodes != nullptr);
     make_room(local);
     rc = create_nodes(local);
     while (rc == 0 && record.kind != STREAM_END) {
@@ -473,16 +473,16 @@ static bool is_empty(int parent, const char *name)
 {
     bool is_top = strcmp(name, ".") == 0;
     int fd = local_tree_open_directory(parent, name);
-    DIR *dir = fd >= 0 ? fdopendir(fd) : NULL;
+    DIR *dir = fd >= 0 ? fdopendir(fd) : nullptr;
     const struct dirent *entry;
     bool has_ended;
 
-    if (dir == NULL) {
+    if (dir == nullptr) {
         return !is_top && fd == -EACCES;
     }
     do {
         entry = readdir(dir); // NOLINT(concurrency-mt-unsafe): a private stream
-        has_ended = entry == NULL;
+        has_ended = entry == nullptr;
     } while (!has_ended &&
              (strcmp(entry->d_name, ".") == 0 ||
               strcmp(entry->d_name, "..") == 0 ||

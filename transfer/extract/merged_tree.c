@@ -47,7 +47,7 @@ static struct merged_entry *find_entry(const struct merged_tree *tree,
             return entry;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static struct merged_entry *find_name(const struct merge *merge,
@@ -71,10 +71,10 @@ static int refuse(const struct merge *merge,
 static int create_inode(struct merge *merge, size_t index)
 {
     const struct stream_node *node = &merge->plan->nodes[index];
-    const char *target = node->target != NULL ? node->target : "";
+    const char *target = node->target != nullptr ? node->target : "";
     struct merged_inode *inode = calloc(1, sizeof *inode + strlen(target) + 1);
 
-    if (inode == NULL) {
+    if (inode == nullptr) {
         return -ENOMEM;
     }
     inode->type = node->type;
@@ -101,11 +101,11 @@ static int resolve(struct merge *merge, size_t index)
     const struct merged_entry *entry;
     int rc;
 
-    if (merge->inodes[index] != NULL) {
+    if (merge->inodes[index] != nullptr) {
         return 0;
     }
     name = stream_plan_name(merge->plan, index, STREAM_BASE);
-    if (name == NULL) {
+    if (name == nullptr) {
         return create_inode(merge, index);
     }
     rc = resolve(merge, name->parent[STREAM_BASE]);
@@ -113,7 +113,7 @@ static int resolve(struct merge *merge, size_t index)
         return rc;
     }
     entry = find_name(merge, name, STREAM_BASE);
-    if (entry == NULL ||
+    if (entry == nullptr ||
         (entry->inode->type != merge->plan->nodes[index].type &&
          !is_placeholder(&merge->plan->nodes[index], entry->inode))) {
         return refuse(merge, index, STREAM_BASE,
@@ -137,11 +137,11 @@ static int detach(struct merge *merge, size_t index)
             &merge->plan->names[node->first_name + i];
         struct merged_entry *entry;
 
-        if (name->text[STREAM_BASE] == NULL) {
+        if (name->text[STREAM_BASE] == nullptr) {
             continue;
         }
         entry = find_name(merge, name, STREAM_BASE);
-        if (entry == NULL || entry->inode != merge->inodes[index]) {
+        if (entry == nullptr || entry->inode != merge->inodes[index]) {
             return refuse(merge, index, STREAM_BASE, "lacks a hard link");
         }
         hash_table_remove(&merge->tree->entries, &entry->link);
@@ -158,11 +158,11 @@ static int add_entry(struct merge *merge,
     size_t length = strlen(name->text[STREAM_GOAL]);
     struct merged_entry *entry;
 
-    if (find_name(merge, name, STREAM_GOAL) != NULL) {
+    if (find_name(merge, name, STREAM_GOAL) != nullptr) {
         return refuse(merge, index, STREAM_GOAL, "already exists");
     }
     entry = calloc(1, sizeof *entry + length + 1);
-    if (entry == NULL) {
+    if (entry == nullptr) {
         return -ENOMEM;
     }
     entry->parent = merge->inodes[name->parent[STREAM_GOAL]];
@@ -183,7 +183,7 @@ static int attach(struct merge *merge, size_t index)
     int rc = 0;
 
     if (index > 0 && !LIST_EMPTY(&inode->entries) &&
-        stream_plan_name(merge->plan, index, STREAM_GOAL) == NULL) {
+        stream_plan_name(merge->plan, index, STREAM_GOAL) == nullptr) {
         return refuse(merge, index, STREAM_BASE, "is removed, but not empty");
     }
     if (node->has_contents && !is_placeholder(node, inode)) {
@@ -198,8 +198,8 @@ static int attach(struct merge *merge, size_t index)
         const struct stream_name *name =
             &merge->plan->names[node->first_name + i];
 
-        rc =
-            name->text[STREAM_GOAL] != NULL ? add_entry(merge, index, name) : 0;
+        rc = name->text[STREAM_GOAL] != nullptr ? add_entry(merge, index, name)
+                                                : 0;
     }
     /* The contents of a placeholder go to an inode without a name. */
     return rc == 0 && is_placeholder(node, inode) ? create_inode(merge, index)
@@ -220,7 +220,7 @@ int merged_tree_add(struct merged_tree *tree,
                            .msg = msg };
     int rc = 0;
 
-    if (merge.inodes == NULL ||
+    if (merge.inodes == nullptr ||
         ARRAY_GROW(&tree->passes, tree->n_passes) != 0) {
         free(merge.inodes);
         return -ENOMEM;
@@ -243,14 +243,14 @@ struct merged_inode *merged_tree_find(const struct merged_tree *tree,
 
     assert(tree->n_passes > 0);
     inode = tree->passes[0].inodes[0];
-    while (inode != NULL && *path != '\0') {
+    while (inode != nullptr && *path != '\0') {
         size_t length = strcspn(path, "/");
 
         if (length > 1 || (length == 1 && *path != '.')) {
             const struct merged_entry *entry =
                 find_entry(tree, inode, path, length);
 
-            inode = entry != NULL ? entry->inode : NULL;
+            inode = entry != nullptr ? entry->inode : nullptr;
         }
         path += length + (path[length] == '/');
     }
@@ -263,12 +263,12 @@ static char *path_of(const struct merged_entry *entry)
     size_t end = strlen(entry->name);
     char *path;
 
-    for (const struct merged_entry *up = entry->parent->name; up != NULL;
+    for (const struct merged_entry *up = entry->parent->name; up != nullptr;
          up = up->parent->name) {
         end += strlen(up->name) + 1;
     }
     path = calloc(1, end + 1);
-    for (; path != NULL && entry != NULL; entry = entry->parent->name) {
+    for (; path != nullptr && entry != nullptr; entry = entry->parent->name) {
         size_t length = strlen(entry->name);
 
         end -= length;
@@ -296,7 +296,7 @@ int merged_tree_visit_lost(const struct merged_tree *tree,
         if (entry->inode->is_lost || was_lost) {
             char *path = path_of(entry);
 
-            if (path == NULL) {
+            if (path == nullptr) {
                 return -ENOMEM;
             }
             visit(context, path, S_ISREG(entry->inode->type) || was_lost);
@@ -329,7 +329,7 @@ static int plan_name(struct stream_plan *plan,
                      uint32_t parent,
                      const char *text)
 {
-    const struct stream_name name = { .text = { NULL, text },
+    const struct stream_name name = { .text = { nullptr, text },
                                       .parent = { 0, parent } };
 
     return stream_plan_add_name(plan, name);
@@ -339,7 +339,7 @@ static int plan_inode(struct stream_plan *plan,
                       const struct merged_inode *inode)
 {
     const struct stream_node node = {
-        .target = S_ISLNK(inode->type) ? inode->target : NULL,
+        .target = S_ISLNK(inode->type) ? inode->target : nullptr,
         .rdev = inode->rdev,
         .type = inode->type,
         .slot = inode->slot,
@@ -351,10 +351,10 @@ static int plan_inode(struct stream_plan *plan,
 
     plan->has_encrypted_files |= inode->is_encrypted && S_ISREG(inode->type);
     for (const struct merged_entry *entry = inode->selected;
-         rc == 0 && entry != NULL; entry = entry->next_selected) {
+         rc == 0 && entry != nullptr; entry = entry->next_selected) {
         rc = plan_name(plan, entry->parent->node, entry->name);
     }
-    return rc == 0 && node.is_new && inode->selected == NULL
+    return rc == 0 && node.is_new && inode->selected == nullptr
                ? plan_name(plan, 0, MERGED_FILE_NAME)
                : rc;
 }
@@ -373,7 +373,7 @@ int merged_tree_select(struct merged_inode *top,
     for (size_t i = 0; i < selection.n_inodes; i++) {
         for (struct merged_entry *entry =
                  LIST_FIRST(&selection.inodes[i]->entries);
-             rc == 0 && entry != NULL; entry = LIST_NEXT(entry, sibling)) {
+             rc == 0 && entry != nullptr; entry = LIST_NEXT(entry, sibling)) {
             entry->next_selected = entry->inode->selected;
             entry->inode->selected = entry;
             rc = select_inode(&selection, entry->inode);
@@ -386,8 +386,8 @@ int merged_tree_select(struct merged_inode *top,
         rc = plan_inode(plan, selection.inodes[i]);
     }
     free(selection.inodes);
-    fault = rc == 0 ? stream_plan_check(plan) : NULL;
-    if (fault != NULL) {
+    fault = rc == 0 ? stream_plan_check(plan) : nullptr;
+    if (fault != nullptr) {
         errmsg_set(msg, "cannot restore this tree at once: %s", fault);
         return -E2BIG;
     }
@@ -400,7 +400,7 @@ void merged_tree_close(struct merged_tree *tree)
         free(HASH_ENTRY(link, struct merged_entry, link));
     }
     hash_table_close(&tree->entries);
-    while (tree->newest != NULL) {
+    while (tree->newest != nullptr) {
         struct merged_inode *inode = tree->newest;
 
         tree->newest = inode->older;

@@ -46,11 +46,12 @@ static const char *describe(const char *rule, bool is_allowed)
     const char *slash = strchr(rule, '/');
 
     for (size_t i = 0; i < sizeof meanings / sizeof *meanings; i++) {
-        if (strcmp(slash != NULL ? slash + 1 : rule, meanings[i].rule) == 0) {
+        if (strcmp(slash != nullptr ? slash + 1 : rule, meanings[i].rule) ==
+            0) {
             return meanings[i].text;
         }
     }
-    if (slash != NULL) {
+    if (slash != nullptr) {
         return is_allowed ? "that statement allows it"
                           : "that statement denies it";
     }
@@ -71,14 +72,14 @@ static void add_param(struct question *question,
 static const struct action *find_action(struct question *question,
                                         const char *name)
 {
-    if (strchr(name, ':') == NULL) {
+    if (strchr(name, ':') == nullptr) {
         name = arena_printf(&question->arena, "s3:%s", name);
     }
     for (unsigned i = 0; i < 2 * S3_OP_COUNT; i++) {
         enum s3_operation operation = i % S3_OP_COUNT;
         const struct action *action = action_of(operation, i >= S3_OP_COUNT);
 
-        if (action != NULL && strcasecmp(action->name, name) == 0 &&
+        if (action != nullptr && strcasecmp(action->name, name) == 0 &&
             operation != S3_OP_HEAD_BUCKET && operation != S3_OP_POST_OBJECT &&
             operation != S3_OP_DELETE_OBJECTS &&
             !s3_operation_is_sts(operation)) {
@@ -89,7 +90,7 @@ static const struct action *find_action(struct question *question,
             return action;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static int parse_operands(struct question *question, struct errmsg *msg)
@@ -97,26 +98,26 @@ static int parse_operands(struct question *question, struct errmsg *msg)
     const char *const *operands = question->run->call->operands;
     const struct action *action = find_action(question, operands[1]);
     struct s3_request *request = &question->request;
-    char *key =
-        arena_strdup(&question->arena, operands[2] != NULL ? operands[2] : "");
+    char *key = arena_strdup(&question->arena,
+                             operands[2] != nullptr ? operands[2] : "");
 
     request->bucket_name = strsep(&key, "/");
-    if (action == NULL) {
+    if (action == nullptr) {
         errmsg_set(msg,
                    "unknown action '%s': expected one such as s3:GetObject",
                    operands[1]);
         return -EINVAL;
     }
-    if (action->scope == ACTION_ON_LISTING && key != NULL) {
+    if (action->scope == ACTION_ON_LISTING && key != nullptr) {
         add_param(question, "prefix", key);
     } else if (action->scope >= ACTION_ON_KEY) {
-        request->key = key != NULL ? key : "";
+        request->key = key != nullptr ? key : "";
     }
     if ((request->bucket_name[0] == '\0' &&
          request->operation != S3_OP_LIST_BUCKETS) ||
-        (request->key != NULL && request->key[0] == '\0')) {
+        (request->key != nullptr && request->key[0] == '\0')) {
         errmsg_set(msg, "%s needs %s", action->name,
-                   request->key != NULL ? "BUCKET/KEY" : "a bucket");
+                   request->key != nullptr ? "BUCKET/KEY" : "a bucket");
         return -EINVAL;
     }
     return 0;
@@ -129,17 +130,17 @@ static int parse_options(struct question *question, struct errmsg *msg)
     const char *from = tree_call_option(call, "from");
     struct in6_addr address;
 
-    if (from != NULL && inet_pton(AF_INET, from, &address) != 1 &&
+    if (from != nullptr && inet_pton(AF_INET, from, &address) != 1 &&
         inet_pton(AF_INET6, from, &address) != 1) {
         errmsg_set(msg, "invalid --from '%s': expected an IP address", from);
         return -EINVAL;
     }
-    request->client_address = from != NULL ? from : "127.0.0.1";
+    request->client_address = from != nullptr ? from : "127.0.0.1";
     request->is_secure = tree_call_has(call, "https");
-    question->http.tls_version = request->is_secure ? "1.3" : NULL;
+    question->http.tls_version = request->is_secure ? "1.3" : nullptr;
     request->admin = tree_call_option(call, "admin");
-    if (request->admin == NULL &&
-        local_cluster_find_server(NULL, &question->arena) != NULL) {
+    if (request->admin == nullptr &&
+        local_cluster_find_server(nullptr, &question->arena) != nullptr) {
         request->admin = SERVER_S3_USER;
     }
     return 0;
@@ -152,23 +153,23 @@ static int find_user(struct question *question, struct errmsg *msg)
     const char *id = tree_call_option(call, "key");
     const struct cluster_client_entry *client;
     struct user *user;
-    char *text = NULL;
+    char *text = nullptr;
     int rc = s3_key_find_user(question->run->cluster.map, call->operands[0],
                               &client, msg);
 
-    if (rc == 0 && policy != NULL) {
+    if (rc == 0 && policy != nullptr) {
         rc = identity_command_read_policy(&question->arena, policy, &text, msg);
     }
     if (rc != 0) {
         return rc;
     }
-    if (id == NULL && cluster_s3_count_keys(&client->s3) > 0) {
+    if (id == nullptr && cluster_s3_count_keys(&client->s3) > 0) {
         const Gabion__S3Key first = cluster_s3_key(&client->s3, 0);
 
         id = cluster_s3_key_id(&first);
     }
     user = users_find_with_key(&question->request, client->name, id);
-    if (user == NULL) {
+    if (user == nullptr) {
         errmsg_set(msg, "S3 user '%s' has no such key: see gabion s3 user keys",
                    client->name);
         return -ENOENT;
@@ -192,7 +193,7 @@ static enum s3_error authorize(struct question *question)
         request->operation != S3_OP_CREATE_BUCKET) {
         error = bucket_load(request, request->bucket_name, &request->bucket);
     }
-    if (error == S3_OK && request->key != NULL &&
+    if (error == S3_OK && request->key != nullptr &&
         action_of(request->operation, false)->scope == ACTION_ON_OBJECT) {
         const struct object_name name = { .bucket = request->bucket,
                                           .key = request->key };
@@ -219,12 +220,12 @@ static int print_answer(struct question *question, struct errmsg *msg)
     const char *rule =
         is_allowed ? request->verdict.rule : request->refusal.rule;
 
-    if (rule == NULL) {
+    if (rule == nullptr) {
         errmsg_set(msg, "%s: %s", request->bucket_name,
                    s3_error_message(request, error));
         return error == S3_SERVICE_UNAVAILABLE ? -EHOSTUNREACH : -ENOENT;
     }
-    if (question->note != NULL) {
+    if (question->note != nullptr) {
         (void)fprintf(stderr, "gabion: %s\n", question->note);
     }
     if (question->run->call->json) {
@@ -246,7 +247,7 @@ int command_s3_explain(const struct command_run *run)
     static const struct http_header signed_header = { "authorization", "" };
     struct question question = { .run = run };
     struct s3_request *request = &question.request;
-    struct client *client = NULL;
+    struct client *client = nullptr;
     int rc;
 
     question.http = (struct http_request){ .arena = &question.arena,
@@ -264,14 +265,14 @@ int command_s3_explain(const struct command_run *run)
     rc = rc != 0 ? rc : command_connect(run, true, &client);
     rc = rc != 0 ? rc : users_new(client, &request->users);
     rc = rc != 0 ? rc
-                 : store_new(client, buckets != NULL ? buckets : "/buckets",
+                 : store_new(client, buckets != nullptr ? buckets : "/buckets",
                              &request->store, run->msg);
     rc = rc != 0 ? rc : find_user(&question, run->msg);
     rc = rc != 0 ? rc : print_answer(&question, run->msg);
     arena_close(&question.arena);
     store_free(request->store);
     users_free(request->users);
-    if (client != NULL) {
+    if (client != nullptr) {
         (void)fs_disconnect(client);
     }
     return rc;

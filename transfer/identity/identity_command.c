@@ -41,10 +41,10 @@ static int read_file(struct arena *arena,
         errmsg_set(msg, "cannot read %s: %s", path, err_text(rc));
         return rc;
     }
-    *ret_text =
-        strlen(file.text) == file.size ? compact(arena, file.text, &why) : NULL;
+    *ret_text = strlen(file.text) == file.size ? compact(arena, file.text, &why)
+                                               : nullptr;
     text_file_close(&file);
-    if (*ret_text == NULL) {
+    if (*ret_text == nullptr) {
         errmsg_set(msg, "%s: %s", path, why.text);
         return -EINVAL;
     }
@@ -86,7 +86,7 @@ static int edit_policy(struct s3_edit *edit, struct errmsg *msg)
     char *policy = arena_strdup(&edit->arena, "");
     int rc = 0;
 
-    if (path != NULL) {
+    if (path != nullptr) {
         rc = identity_command_read_policy(&edit->arena, path, &policy, msg);
     } else if (!tree_call_has(edit->call, "remove")) {
         return print_policy(edit, msg);
@@ -109,7 +109,7 @@ static int add_key(struct s3_edit *edit, struct errmsg *msg)
     Gabion__S3Key *key;
     int rc = s3_key_issue(edit, &key, msg);
 
-    if (rc == 0 && path != NULL) {
+    if (rc == 0 && path != nullptr) {
         rc =
             identity_command_read_policy(&edit->arena, path, &key->policy, msg);
     }
@@ -128,13 +128,13 @@ int command_s3_add_key(const struct command_run *run)
 static char *check_ca(struct arena *arena, const char *text, struct errmsg *msg)
 {
     if (strlen(text) > CLUSTER_S3_TEXT_SIZE_MAX ||
-        strstr(text, "PRIVATE KEY") != NULL ||
+        strstr(text, "PRIVATE KEY") != nullptr ||
         identity_pem_expires_s(text) == 0) {
         errmsg_set(msg,
                    "Expected at most %u KiB of certificates in PEM, without a "
                    "private key",
                    CLUSTER_S3_TEXT_SIZE_MAX >> 10);
-        return NULL;
+        return nullptr;
     }
     return arena_strdup(arena, text);
 }
@@ -147,7 +147,7 @@ static int read_name(struct s3_edit *edit,
 {
     const char *value = tree_call_option(edit->call, option);
 
-    if (value == NULL) {
+    if (value == nullptr) {
         return 0;
     }
     if (value[0] == '\0' || strlen(value) > CLUSTER_S3_NAME_SIZE_MAX) {
@@ -172,7 +172,7 @@ static int read_web(struct s3_edit *edit,
     rc = rc != 0 ? rc : read_name(edit, "audience", &web->audience, msg);
     rc = rc != 0 ? rc : read_name(edit, "subject", &web->value, msg);
     rc = rc != 0 ? rc : read_name(edit, "claim", &web->claim, msg);
-    if (rc == 0 && keys != NULL) {
+    if (rc == 0 && keys != nullptr) {
         rc = read_file(&edit->arena, keys, web_token_compact_keys,
                        &web->key_set, msg);
     } else if (rc == 0 && !issuers_can_fetch(web->issuer)) {
@@ -180,10 +180,10 @@ static int read_web(struct s3_edit *edit,
                              "public keys with --keys",
                              msg);
     }
-    if (rc == 0 && ca != NULL) {
+    if (rc == 0 && ca != nullptr) {
         rc = read_file(&edit->arena, ca, check_ca, &web->ca, msg);
     }
-    if (rc == 0 && duration != NULL) {
+    if (rc == 0 && duration != nullptr) {
         rc = argument_parse_seconds("--duration", duration,
                                     CLUSTER_S3_SESSION_S_MAX,
                                     &web->duration_max_s, msg);

@@ -29,7 +29,7 @@ const char *conversion_take(struct conversion *conversion, const char *name)
     const char *text =
         json_string_value(json_object_get(conversion->files, name));
 
-    if (text != NULL) {
+    if (text != nullptr) {
         text = arena_strdup(conversion->arena, text);
         (void)json_object_del(conversion->files, name);
     }
@@ -43,12 +43,12 @@ int conversion_take_json(struct conversion *conversion,
     const char *text = conversion_take(conversion, name);
     json_error_t error;
 
-    *ret_json = text != NULL ? json_loads(text, 0, &error) : NULL;
-    if (*ret_json != NULL) {
+    *ret_json = text != nullptr ? json_loads(text, 0, &error) : nullptr;
+    if (*ret_json != nullptr) {
         (void)document_keep(conversion->arena, *ret_json);
     }
     /* Jansson's message would quote the text, which may be a secret key. */
-    if (text != NULL && !json_is_object(*ret_json)) {
+    if (text != nullptr && !json_is_object(*ret_json)) {
         errmsg_set(conversion->msg,
                    "%s in the export is not a valid JSON object", name);
         return -EINVAL;
@@ -60,7 +60,7 @@ const char *conversion_member(const json_t *object, const char *name)
 {
     const char *text = json_string_value(json_object_get(object, name));
 
-    return text != NULL ? text : "";
+    return text != nullptr ? text : "";
 }
 
 void conversion_write_policy(struct conversion *conversion,

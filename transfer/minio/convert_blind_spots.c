@@ -36,7 +36,7 @@ static const struct blind_spot {
     { "s3:ExistingObjectTag/*",
       { "s3:GetObjectAttributes", "s3:GetObjectVersionAttributes" },
       "GetObjectAttributes",
-      NULL },
+      nullptr },
 };
 
 static bool holds_without_key(struct arena *arena,
@@ -50,7 +50,7 @@ static bool holds_without_key(struct arena *arena,
                (json_is_string(first) &&
                 strcmp(json_string_value(first), "true") == 0);
     }
-    return strstr(operator_name, "Not") != NULL ||
+    return strstr(operator_name, "Not") != nullptr ||
            text_starts_with(operator_name, "ForAllValues:");
 }
 
@@ -62,7 +62,7 @@ static const char *take_conditions(struct arena *arena,
                                    bool *ret_demands)
 {
     json_t *all = json_object_get(statement, "Condition");
-    const char *operator_name, *key, *found = NULL;
+    const char *operator_name, *key, *found = nullptr;
     void *next_operator, *next_key;
     json_t *members, *values;
 
@@ -113,27 +113,27 @@ static json_t *cover(struct conversion *conversion,
     bool demands;
     const char *key = take_conditions(arena, denial, spot, &demands);
 
-    for (size_t i = 0; i < 2 && spot->actions[i] != NULL; i++) {
+    for (size_t i = 0; i < 2 && spot->actions[i] != nullptr; i++) {
         if (conversion_names_action(statement, spot->actions[i])) {
             (void)json_array_append_new(actions, json_string(spot->actions[i]));
         }
     }
-    if (key == NULL || json_array_size(actions) == 0) {
-        return NULL;
+    if (key == nullptr || json_array_size(actions) == 0) {
+        return nullptr;
     }
     conversion_note(conversion, "%s: for %s, MinIO has no %s, so %s", label,
                     spot->requests, key,
                     demands ? "the statement refuses that"
                             : "only Gabion applies this condition");
     if (!demands) {
-        return NULL;
+        return nullptr;
     }
-    if (selector != NULL && conversion_is_allow(statement)) {
+    if (selector != nullptr && conversion_is_allow(statement)) {
         add_condition(statement, selector->other_operator_name, selector->key,
                       selector->other_value);
-        return NULL;
+        return nullptr;
     }
-    if (selector != NULL) {
+    if (selector != nullptr) {
         add_condition(denial, selector->operator_name, selector->key,
                       selector->value);
     }

@@ -40,18 +40,19 @@ static void add_lock(struct old_bucket *bucket, const struct xml_node *root)
     const char *mode = xml_child_text(retention, "Mode");
     const char *days = xml_child_text(retention, "Days");
     const char *period =
-        days != NULL ? days : xml_child_text(retention, "Years");
+        days != nullptr ? days : xml_child_text(retention, "Years");
     uint64_t number;
 
     bucket->is_locked = true;
     text_add(bucket->text, "object_lock = yes\n");
-    if (retention == NULL) {
+    if (retention == nullptr) {
         return;
     }
-    if (retention_parse_mode(mode) == FS_RETENTION_NONE || period == NULL ||
-        !decimal_parse(
-            period, days != NULL ? BUCKET_LOCK_DAYS_MAX : BUCKET_LOCK_YEARS_MAX,
-            &number) ||
+    if (retention_parse_mode(mode) == FS_RETENTION_NONE || period == nullptr ||
+        !decimal_parse(period,
+                       days != nullptr ? BUCKET_LOCK_DAYS_MAX
+                                       : BUCKET_LOCK_YEARS_MAX,
+                       &number) ||
         number == 0) {
         note(bucket, "the default retention",
              "it needs a mode, and a period of up to 100 years");
@@ -59,7 +60,7 @@ static void add_lock(struct old_bucket *bucket, const struct xml_node *root)
     }
     text_printf(bucket->text, "retention = %s %s%s\n",
                 text_lower(bucket->arena, mode), period,
-                days != NULL ? "d" : "y");
+                days != nullptr ? "d" : "y");
 }
 
 static void add_versioning(struct old_bucket *bucket,
@@ -68,14 +69,14 @@ static void add_versioning(struct old_bucket *bucket,
     const char *status = xml_child_text(root, "Status");
     const char *folders = xml_child_text(root, "ExcludeFolders");
 
-    if (status != NULL && *status != '\0' && !bucket->is_locked) {
+    if (status != nullptr && *status != '\0' && !bucket->is_locked) {
         text_printf(bucket->text, "versioning = %s\n",
                     strcmp(status, "Suspended") == 0 ? "suspended" : "enabled");
     }
-    if (xml_child(root, "ExcludedPrefixes") != NULL) {
+    if (xml_child(root, "ExcludedPrefixes") != nullptr) {
         note(bucket, "ExcludedPrefixes", "all keys get versions");
     }
-    if (folders != NULL && strcmp(folders, "true") == 0) {
+    if (folders != nullptr && strcmp(folders, "true") == 0) {
         note(bucket, "ExcludeFolders",
              "keys that end in a slash never have versions");
     }
@@ -90,7 +91,7 @@ static void add_encryption(struct old_bucket *bucket,
                        "SSEAlgorithm");
 
     text_add(bucket->text, "encryption = yes\n");
-    if (cipher == NULL || strcmp(cipher, "AES256") != 0) {
+    if (cipher == nullptr || strcmp(cipher, "AES256") != 0) {
         note(bucket, "the KMS key",
              "the cluster's own key encrypts the bucket");
     }
@@ -125,10 +126,10 @@ static bool copy_element(struct xml_writer *xml,
                          const struct xml_node *node,
                          struct text *omitted)
 {
-    static const char *const actions[] = { "Transition",
-                                           "NoncurrentVersionTransition",
-                                           "DelMarkerExpiration",
-                                           "ExpiredObjectAllVersions", NULL };
+    static const char *const actions[] = {
+        "Transition", "NoncurrentVersionTransition", "DelMarkerExpiration",
+        "ExpiredObjectAllVersions", nullptr
+    };
     bool is_copied = xml->depth + 1 < XML_WRITER_DEPTH_MAX;
 
     if (text_is_among(node->name, actions)) {
@@ -140,7 +141,7 @@ static bool copy_element(struct xml_writer *xml,
         xml_open(xml, node->name);
         xml_add_text(xml, node->text);
         for (const struct xml_node *child = node->children;
-             child != NULL && is_copied; child = child->next) {
+             child != nullptr && is_copied; child = child->next) {
             is_copied = copy_element(xml, child, omitted);
         }
         xml_close(xml);
@@ -162,7 +163,7 @@ static const char *check_rules(struct arena *arena, const char *rules)
     if (error == S3_OK) {
         error = rules_parse(&request, root, &lifecycle);
     }
-    return error != S3_OK ? s3_error_message(&request, error) : NULL;
+    return error != S3_OK ? s3_error_message(&request, error) : nullptr;
 }
 
 static void add_rule(struct old_bucket *bucket,
@@ -171,7 +172,7 @@ static void add_rule(struct old_bucket *bucket,
 {
     const char *id = xml_child_text(rule, "ID");
     const char *label = arena_printf(bucket->arena, "lifecycle rule '%s'",
-                                     id != NULL ? id : "");
+                                     id != nullptr ? id : "");
     struct xml_writer xml = { .text.arena = bucket->arena };
     struct text omitted = { .arena = bucket->arena };
     const char *reason = copy_element(&xml, rule, &omitted)
@@ -183,7 +184,7 @@ static void add_rule(struct old_bucket *bucket,
              arena_printf(bucket->arena, "%s of %s", text_get(&omitted), label),
              "Gabion lacks the action, or MinIO's remote tier");
     }
-    if (reason != NULL) {
+    if (reason != nullptr) {
         note(bucket, label, reason);
         return;
     }
@@ -199,7 +200,7 @@ static void add_lifecycle(struct old_bucket *bucket,
     struct text rules = { .arena = bucket->arena };
     const char *reason;
 
-    for (const struct xml_node *rule = xml_child(root, "Rule"); rule != NULL;
+    for (const struct xml_node *rule = xml_child(root, "Rule"); rule != nullptr;
          rule = xml_next(rule)) {
         add_rule(bucket, rule, &rules);
     }
@@ -207,7 +208,7 @@ static void add_lifecycle(struct old_bucket *bucket,
         return;
     }
     reason = check_rules(bucket->arena, text_get(&rules));
-    if (reason != NULL) {
+    if (reason != nullptr) {
         note(bucket, "the lifecycle rules", reason);
     } else {
         text_printf(bucket->text,
@@ -220,7 +221,7 @@ static void add_lifecycle(struct old_bucket *bucket,
 
 static void note_events(struct old_bucket *bucket, const struct xml_node *root)
 {
-    if (root->children != NULL) {
+    if (root->children != nullptr) {
         note(bucket, "event notifications",
              "define a webhook for the gateway, and add the rules again");
     }
@@ -229,7 +230,7 @@ static void note_events(struct old_bucket *bucket, const struct xml_node *root)
 static void note_replication(struct old_bucket *bucket,
                              const struct xml_node *root)
 {
-    if (root->children != NULL) {
+    if (root->children != nullptr) {
         note(bucket, "replication", "see gabion mirror");
     }
 }
@@ -263,17 +264,17 @@ static int add_policy(struct old_bucket *bucket)
     int rc = conversion_take_json(conversion, path_of(bucket, "policy.json"),
                                   &policy);
 
-    if (rc != 0 || policy == NULL) {
+    if (rc != 0 || policy == nullptr) {
         return rc;
     }
     policy = conversion_rewrite_policy(
         conversion, policy, bucket->name, false,
         arena_printf(bucket->arena, "bucket %s", bucket->name));
-    if (policy != NULL &&
+    if (policy != nullptr &&
         strlen(document_print(bucket->arena, policy, JSON_COMPACT)) >
             BUCKET_POLICY_SIZE_MAX) {
         note(bucket, "the policy", "it has more than 20 KiB");
-    } else if (policy != NULL) {
+    } else if (policy != nullptr) {
         conversion_write_policy(conversion, "policy", policy);
     }
     return 0;
@@ -306,7 +307,7 @@ static int add_bucket(struct conversion *conversion, const char *name)
     const char *defect = bucket_name_defect(name);
     int rc;
 
-    if (defect != NULL) {
+    if (defect != nullptr) {
         conversion_note(conversion,
                         "bucket %s: not carried, because its name %s", name,
                         defect);
@@ -319,13 +320,13 @@ static int add_bucket(struct conversion *conversion, const char *name)
         const char *path = path_of(&bucket, xml_settings[i].file);
         const char *text = conversion_take(conversion, path);
         const struct xml_node *root =
-            text != NULL ? xml_parse(bucket.arena, text, strlen(text),
-                                     xml_settings[i].root_name)
-                         : NULL;
+            text != nullptr ? xml_parse(bucket.arena, text, strlen(text),
+                                        xml_settings[i].root_name)
+                            : nullptr;
 
-        if (root != NULL) {
+        if (root != nullptr) {
             xml_settings[i].add(&bucket, root);
-        } else if (text != NULL) {
+        } else if (text != nullptr) {
             errmsg_set(conversion->msg, "%s in the export is not a valid %s",
                        path, xml_settings[i].root_name);
             return -EINVAL;
@@ -346,9 +347,9 @@ int conversion_add_buckets(struct conversion *conversion)
     json_object_foreach (conversion->files, name, value) {
         const char *file = strchr(name, '/');
 
-        if (file != NULL &&
-            (strstr(file, ".xml") != NULL || strcmp(file, "/quota.json") == 0 ||
-             strcmp(file, "/policy.json") == 0)) {
+        if (file != nullptr && (strstr(file, ".xml") != nullptr ||
+                                strcmp(file, "/quota.json") == 0 ||
+                                strcmp(file, "/policy.json") == 0)) {
             (void)json_object_set_new_nocheck(
                 names,
                 arena_copy(conversion->arena, name, (size_t)(file - name)),

@@ -37,7 +37,7 @@ static int report(const char *path, const struct conversion *conversion)
     size_t counts[S3_KIND_BUCKET + 1] = { 0 };
     int rc = s3_file_read(&file);
 
-    for (const struct s3_section *section = file.sections; section != NULL;
+    for (const struct s3_section *section = file.sections; section != nullptr;
          section = section->next) {
         counts[section->kind]++;
     }

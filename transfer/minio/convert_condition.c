@@ -29,18 +29,19 @@ static const char *const *const operators[] = {
                                          "ForAllValues:StringEquals",
                                          "ForAllValues:StringLike",
                                          "ForAnyValue:StringEquals",
-                                         "ForAnyValue:StringLike", NULL },
-    [KIND_FILLED_TEXT] = (const char *const[]){ STRING_OPERATORS, NULL },
+                                         "ForAnyValue:StringLike", nullptr },
+    [KIND_FILLED_TEXT] = (const char *const[]){ STRING_OPERATORS, nullptr },
     [KIND_NUMBER] =
         (const char *const[]){ "NumericEquals", "NumericLessThan",
                                "NumericLessThanEquals", "NumericGreaterThan",
                                "NumericGreaterThanEquals",
-                               "NumericGreaterThanIfExists", NULL },
+                               "NumericGreaterThanIfExists", nullptr },
     [KIND_DATE] = (const char *const[]){ "DateLessThan", "DateLessThanEquals",
                                          "DateGreaterThan",
-                                         "DateGreaterThanEquals", NULL },
-    [KIND_BOOL] = (const char *const[]){ "Bool", NULL },
-    [KIND_ADDRESS] = (const char *const[]){ "IpAddress", "NotIpAddress", NULL },
+                                         "DateGreaterThanEquals", nullptr },
+    [KIND_BOOL] = (const char *const[]){ "Bool", nullptr },
+    [KIND_ADDRESS] =
+        (const char *const[]){ "IpAddress", "NotIpAddress", nullptr },
 };
 
 /* MinIO has one set of tags for both kinds of keys: those of the object in a
@@ -50,24 +51,24 @@ static const struct known_key {
     enum kind kind;
     const char *actions; /* a pattern for each action of the statement */
 } keys[] = {
-    { "aws:CurrentTime", KIND_DATE, NULL },
-    { "aws:EpochTime", KIND_NUMBER, NULL },
-    { "aws:Referer", KIND_FILLED_TEXT, NULL },
-    { "aws:SecureTransport", KIND_BOOL, NULL },
-    { "aws:SourceIp", KIND_ADDRESS, NULL },
-    { "aws:UserAgent", KIND_FILLED_TEXT, NULL },
-    { "aws:userid", KIND_FILLED_TEXT, NULL },
-    { "aws:username", KIND_FILLED_TEXT, NULL },
-    { "s3:authType", KIND_FILLED_TEXT, NULL },
-    { "s3:delimiter", KIND_TEXT, NULL },
-    { "s3:max-keys", KIND_NUMBER, NULL },
-    { "s3:prefix", KIND_TEXT, NULL },
-    { "s3:signatureversion", KIND_FILLED_TEXT, NULL },
-    { "s3:x-amz-content-sha256", KIND_TEXT, NULL },
-    { COPY_SOURCE, KIND_TEXT, NULL },
-    { "s3:x-amz-metadata-directive", KIND_TEXT, NULL },
-    { "s3:x-amz-server-side-encryption", KIND_TEXT, NULL },
-    { "s3:x-amz-storage-class", KIND_TEXT, NULL },
+    { "aws:CurrentTime", KIND_DATE, nullptr },
+    { "aws:EpochTime", KIND_NUMBER, nullptr },
+    { "aws:Referer", KIND_FILLED_TEXT, nullptr },
+    { "aws:SecureTransport", KIND_BOOL, nullptr },
+    { "aws:SourceIp", KIND_ADDRESS, nullptr },
+    { "aws:UserAgent", KIND_FILLED_TEXT, nullptr },
+    { "aws:userid", KIND_FILLED_TEXT, nullptr },
+    { "aws:username", KIND_FILLED_TEXT, nullptr },
+    { "s3:authType", KIND_FILLED_TEXT, nullptr },
+    { "s3:delimiter", KIND_TEXT, nullptr },
+    { "s3:max-keys", KIND_NUMBER, nullptr },
+    { "s3:prefix", KIND_TEXT, nullptr },
+    { "s3:signatureversion", KIND_FILLED_TEXT, nullptr },
+    { "s3:x-amz-content-sha256", KIND_TEXT, nullptr },
+    { COPY_SOURCE, KIND_TEXT, nullptr },
+    { "s3:x-amz-metadata-directive", KIND_TEXT, nullptr },
+    { "s3:x-amz-server-side-encryption", KIND_TEXT, nullptr },
+    { "s3:x-amz-storage-class", KIND_TEXT, nullptr },
     { "s3:ExistingObjectTag/?*", KIND_TEXT, "s3:GetObject*" },
     { "s3:RequestObjectTag/?*", KIND_TEXT, "s3:PutObject*" },
     { "s3:RequestObjectTagKeys", KIND_TEXT, "s3:PutObject*" },
@@ -84,7 +85,7 @@ struct condition {
 
 bool conversion_knows_variables(const char *text)
 {
-    while ((text = strstr(text, "${")) != NULL) {
+    while ((text = strstr(text, "${")) != nullptr) {
         if (!text_starts_with(text, "${aws:username}") &&
             !text_starts_with(text, "${aws:userid}")) {
             return false;
@@ -101,9 +102,9 @@ static const struct known_key *find_key(const struct condition *condition)
     for (size_t i = 0; i < sizeof keys / sizeof *keys; i++) {
         const char *pattern = keys[i].actions;
         bool is_match = wildcard_match(keys[i].name, condition->key, &syntax) &&
-                        (pattern == NULL || condition->actions != NULL);
+                        (pattern == nullptr || condition->actions != nullptr);
 
-        for (size_t j = 0; is_match && pattern != NULL &&
+        for (size_t j = 0; is_match && pattern != nullptr &&
                            j < json_array_size(condition->actions);
              j++) {
             is_match = wildcard_match_any_case(
@@ -114,7 +115,7 @@ static const struct known_key *find_key(const struct condition *condition)
             return &keys[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Whether a condition compares the source of a copy with its values. */
@@ -129,10 +130,11 @@ static bool compares_source(const struct condition *condition)
  * the request, and if the value has no part of the header's syntax. */
 static bool is_safe_source(const struct condition *condition, const char *value)
 {
-    bool is_negated = strstr(condition->operator_name, "Not") != NULL;
+    bool is_negated = strstr(condition->operator_name, "Not") != nullptr;
 
     return condition->is_allow == is_negated &&
-           strchr("*?", value[0]) == NULL && strpbrk(value, "%+?") == NULL;
+           strchr("*?", value[0]) == nullptr &&
+           strpbrk(value, "%+?") == nullptr;
 }
 
 static bool is_known(const struct condition *condition)
@@ -140,18 +142,18 @@ static bool is_known(const struct condition *condition)
     const struct known_key *key = find_key(condition);
     const json_t *values = document_list(condition->arena, condition->values);
 
-    if (key == NULL ||
+    if (key == nullptr ||
         !text_is_among(condition->operator_name, operators[key->kind])) {
         return false;
     }
     for (size_t i = 0; i < json_array_size(values); i++) {
         const char *value = json_string_value(json_array_get(values, i));
 
-        if (value != NULL && (!conversion_knows_variables(value) ||
-                              (key->kind == KIND_FILLED_TEXT &&
-                               value[strspn(value, "*")] == '\0') ||
-                              (compares_source(condition) &&
-                               !is_safe_source(condition, value)))) {
+        if (value != nullptr && (!conversion_knows_variables(value) ||
+                                 (key->kind == KIND_FILLED_TEXT &&
+                                  value[strspn(value, "*")] == '\0') ||
+                                 (compares_source(condition) &&
+                                  !is_safe_source(condition, value)))) {
             return false;
         }
     }

@@ -63,7 +63,7 @@ static const char *const sharing_actions[] = {
     "s3:PutBucketAcl",
     "s3:PutBucketPublicAccessBlock",
     "s3:PutBucketOwnershipControls",
-    NULL,
+    nullptr,
 };
 
 /* One statement. The pointers are borrowed, or belong to the arena. */
@@ -98,7 +98,7 @@ static bool has_text(const json_t *array, const char *text)
     for (size_t i = 0; i < json_array_size(array); i++) {
         const char *item = json_string_value(json_array_get(array, i));
 
-        if (item != NULL && strcmp(item, text) == 0) {
+        if (item != nullptr && strcmp(item, text) == 0) {
             return true;
         }
     }
@@ -116,7 +116,7 @@ static bool is_permissive(const struct rewrite *rewrite, const char *member)
 static bool is_checked_too(const struct rewrite *rewrite, const char *action)
 {
     return strcmp(action, "s3:DeleteObjectVersion") == 0 &&
-           rewrite->bucket == NULL &&
+           rewrite->bucket == nullptr &&
            (!rewrite->is_allow || rewrite->is_for_key);
 }
 
@@ -200,14 +200,14 @@ static void rewrite_relatives(const struct rewrite *rewrite,
 static bool is_carried(const struct rewrite *rewrite, const char *action)
 {
     return action_pattern_is_known(action) ||
-           (rewrite->bucket == NULL && !rewrite->is_allow &&
+           (rewrite->bucket == nullptr && !rewrite->is_allow &&
             wildcard_match_any_case(action, "sts:AssumeRole"));
 }
 
 /* Returns false if the statement concerns no operation of the gateway. */
 static bool rewrite_actions(const struct rewrite *rewrite)
 {
-    bool is_negated = json_object_get(rewrite->statement, "Action") == NULL;
+    bool is_negated = json_object_get(rewrite->statement, "Action") == nullptr;
     const char *member = is_negated ? "NotAction" : "Action";
     const json_t *old = document_list(
         rewrite->arena, json_object_get(rewrite->statement, member));
@@ -217,9 +217,9 @@ static bool rewrite_actions(const struct rewrite *rewrite)
     for (size_t i = 0; i < json_array_size(old); i++) {
         const char *action = json_string_value(json_array_get(old, i));
 
-        if (action != NULL && is_carried(rewrite, action)) {
+        if (action != nullptr && is_carried(rewrite, action)) {
             (void)json_array_append(actions, json_array_get(old, i));
-        } else if (action != NULL && !is_permissive(rewrite, member) &&
+        } else if (action != nullptr && !is_permissive(rewrite, member) &&
                    wildcard_match_any_case(action, "s3:DeleteBucketCors")) {
             (void)json_array_append_new(actions,
                                         json_string("s3:PutBucketCORS"));
@@ -229,8 +229,8 @@ static bool rewrite_actions(const struct rewrite *rewrite)
                             rewrite->label);
         } else {
             text_printf(&lost, "%s%s", lost.size > 0 ? ", " : "",
-                        action != NULL ? action
-                                       : "an action that is no string");
+                        action != nullptr ? action
+                                          : "an action that is no string");
         }
     }
     if (lost.size > 0) {
@@ -275,9 +275,10 @@ static void add_resource(const struct rewrite *rewrite,
         return;
     }
     /* Without the slash, what follows an earlier star would match in keys. */
-    if (strchr(bucket, '?') == NULL &&
-        (star == NULL || (bucket[length - 1] == '*' && strcmp(rest, "/") != 0 &&
-                          (!has_slash || star[strspn(star, "*")] == '\0')))) {
+    if (strchr(bucket, '?') == nullptr &&
+        (star == nullptr ||
+         (bucket[length - 1] == '*' && strcmp(rest, "/") != 0 &&
+          (!has_slash || star[strspn(star, "*")] == '\0')))) {
         add_once(arns, arn);
         add_once(arns, bucket);
         return;
@@ -314,27 +315,27 @@ static const char *rewrite_resources(const struct rewrite *rewrite,
     for (size_t i = 0; i < json_array_size(old); i++) {
         const char *arn = json_string_value(json_array_get(old, i));
 
-        if (arn == NULL || !conversion_knows_variables(arn) ||
+        if (arn == nullptr || !conversion_knows_variables(arn) ||
             (strcmp(arn, "*") != 0 && !text_starts_with(arn, S3_ARN)) ||
-            (rewrite->bucket != NULL && strstr(arn, "${") != NULL)) {
-            return arn != NULL ? arena_strdup(rewrite->arena, arn)
-                               : "that is no string";
+            (rewrite->bucket != nullptr && strstr(arn, "${") != nullptr)) {
+            return arn != nullptr ? arena_strdup(rewrite->arena, arn)
+                                  : "that is no string";
         }
-        if (rewrite->bucket == NULL) {
+        if (rewrite->bucket == nullptr) {
             add_resource(rewrite, is_permissive(rewrite, member), arn, arns);
         } else {
             add_once(arns, arn);
         }
         /* MinIO also compares a key without its final slash. */
-        if (!is_permissive(rewrite, member) && strchr(arn, '/') != NULL &&
-            strpbrk(arn, "*?") == NULL && arn[strlen(arn) - 1] != '/') {
+        if (!is_permissive(rewrite, member) && strchr(arn, '/') != nullptr &&
+            strpbrk(arn, "*?") == nullptr && arn[strlen(arn) - 1] != '/') {
             add_once(arns, arena_printf(rewrite->arena, "%s/", arn));
         }
     }
-    if (given != NULL) {
+    if (given != nullptr) {
         (void)json_object_set(rewrite->statement, member, arns);
     }
-    return NULL;
+    return nullptr;
 }
 
 /* MinIO applies a bucket's policy to no user. */
@@ -354,7 +355,7 @@ bool conversion_names_action(const json_t *statement, const char *action)
 {
     const json_t *actions = json_object_get(statement, "Action");
 
-    return actions != NULL
+    return actions != nullptr
                ? has_match(actions, action)
                : !has_match(json_object_get(statement, "NotAction"), action);
 }
@@ -381,8 +382,8 @@ static json_t *find_exempt(struct conversion *conversion,
 
         if (!allows(statement, implication->action)) {
             is_implied |= allows(statement, implication->by);
-        } else if (arns == NULL ||
-                   json_object_get(statement, "Condition") != NULL) {
+        } else if (arns == nullptr ||
+                   json_object_get(statement, "Condition") != nullptr) {
             is_exact = false;
         } else {
             for (size_t j = 0; j < json_array_size(arns); j++) {
@@ -391,7 +392,7 @@ static json_t *find_exempt(struct conversion *conversion,
         }
     }
     if (!is_implied || has_text(exempt, "*") || has_text(exempt, S3_ARN "*")) {
-        return NULL;
+        return nullptr;
     }
     if (!is_exact) {
         conversion_note(conversion,
@@ -408,20 +409,20 @@ json_t *conversion_deny_implied(struct conversion *conversion,
                                 const char *label)
 {
     json_t *denials = document_keep(conversion->arena, json_array());
-    json_t *latest = NULL, *latest_exempt = NULL;
+    json_t *latest = nullptr, *latest_exempt = nullptr;
 
     for (size_t i = 0; i < sizeof implications / sizeof *implications; i++) {
         json_t *exempt =
             find_exempt(conversion, statements, &implications[i], label);
 
-        if (exempt == NULL) {
+        if (exempt == nullptr) {
             continue;
         }
         if (!json_equal(exempt, latest_exempt)) {
             latest_exempt = exempt;
             latest =
                 json_pack("{s:s, s:s*, s:[]}", "Effect", "Deny", "Principal",
-                          bucket != NULL ? "*" : NULL, "Action");
+                          bucket != nullptr ? "*" : nullptr, "Action");
             (void)(json_array_size(exempt) > 0
                        ? json_object_set(latest, "NotResource", exempt)
                        : json_object_set_new(latest, "Resource",
@@ -441,7 +442,7 @@ static void deny_sharing(struct arena *arena,
     json_t *denied = document_keep(arena, json_array());
 
     for (size_t i = 0; i < json_array_size(statements); i++) {
-        for (size_t j = 0; sharing_actions[j] != NULL; j++) {
+        for (size_t j = 0; sharing_actions[j] != nullptr; j++) {
             if (allows(json_array_get(statements, i), sharing_actions[j])) {
                 add_once(denied, sharing_actions[j]);
             }
@@ -449,9 +450,10 @@ static void deny_sharing(struct arena *arena,
     }
     if (json_array_size(denied) > 0) {
         (void)json_array_append_new(
-            statements, json_pack("{s:s, s:s*, s:O, s:s}", "Effect", "Deny",
-                                  "Principal", bucket != NULL ? "*" : NULL,
-                                  "Action", denied, "Resource", "*"));
+            statements,
+            json_pack("{s:s, s:s*, s:O, s:s}", "Effect", "Deny", "Principal",
+                      bucket != nullptr ? "*" : nullptr, "Action", denied,
+                      "Resource", "*"));
     }
 }
 
@@ -485,9 +487,10 @@ static bool is_valid(const struct rewrite *rewrite, struct errmsg *why)
     struct arena arena = { 0 };
     const char *text = document_print(
         &arena, new_policy(&arena, rewrite->statement), JSON_COMPACT);
-    bool is = (rewrite->bucket != NULL
-                   ? bucket_policy_parse(&arena, text, rewrite->bucket, why)
-                   : bucket_policy_parse_identity(&arena, text, why)) != NULL;
+    bool is =
+        (rewrite->bucket != nullptr
+             ? bucket_policy_parse(&arena, text, rewrite->bucket, why)
+             : bucket_policy_parse_identity(&arena, text, why)) != nullptr;
 
     arena_close(&arena);
     return is;
@@ -495,10 +498,10 @@ static bool is_valid(const struct rewrite *rewrite, struct errmsg *why)
 
 static json_t *deny_all(struct arena *arena, const char *bucket)
 {
-    return document_keep(arena,
-                         json_pack("{s:s, s:s*, s:s, s:s}", "Effect", "Deny",
-                                   "Principal", bucket != NULL ? "*" : NULL,
-                                   "Action", "s3:*", "Resource", "*"));
+    return document_keep(arena, json_pack("{s:s, s:s*, s:s, s:s}", "Effect",
+                                          "Deny", "Principal",
+                                          bucket != nullptr ? "*" : nullptr,
+                                          "Action", "s3:*", "Resource", "*"));
 }
 
 static void apply_to_all_resources(const struct rewrite *rewrite)
@@ -512,11 +515,11 @@ static void widen_denial(struct rewrite *rewrite, const char *reason)
     const char *scope = "without its conditions";
 
     (void)json_object_del(rewrite->statement, "Condition");
-    if (!is_valid(rewrite, NULL)) {
+    if (!is_valid(rewrite, nullptr)) {
         scope = "to all resources, and without conditions";
         apply_to_all_resources(rewrite);
     }
-    if (!is_valid(rewrite, NULL)) {
+    if (!is_valid(rewrite, nullptr)) {
         scope = "to everything";
         rewrite->statement = deny_all(rewrite->arena, rewrite->bucket);
     }
@@ -558,14 +561,14 @@ static bool rewrite_statement(struct rewrite *rewrite)
         widen_denial(rewrite, "it is malformed");
         return true;
     }
-    if ((rewrite->bucket != NULL && !check_principal(rewrite)) ||
+    if ((rewrite->bucket != nullptr && !check_principal(rewrite)) ||
         !rewrite_actions(rewrite)) {
         return false;
     }
     unknown = rewrite_resources(rewrite, "Resource");
-    unknown =
-        unknown != NULL ? unknown : rewrite_resources(rewrite, "NotResource");
-    if (unknown != NULL) {
+    unknown = unknown != nullptr ? unknown
+                                 : rewrite_resources(rewrite, "NotResource");
+    if (unknown != nullptr) {
         apply_to_all_resources(rewrite);
         if (!note_unknown(
                 rewrite,
@@ -618,7 +621,7 @@ json_t *conversion_rewrite_policy(struct conversion *conversion,
         document_list(arena, json_object_get(policy, "Statement"));
     json_t *statements = document_keep(arena, json_array());
 
-    if (json_dumpb(policy, NULL, 0, JSON_COMPACT | JSON_ENCODE_ANY) >
+    if (json_dumpb(policy, nullptr, 0, JSON_COMPACT | JSON_ENCODE_ANY) >
         BUCKET_POLICY_SIZE_MAX) {
         conversion_note(
             conversion,
@@ -643,12 +646,12 @@ json_t *conversion_rewrite_policy(struct conversion *conversion,
         }
     }
     deny_sharing(arena, statements, bucket);
-    if (bucket != NULL) {
+    if (bucket != nullptr) {
         (void)json_array_extend(
             statements,
             conversion_deny_implied(conversion, statements, bucket, label));
         spare_users(arena, statements);
     }
     return json_array_size(statements) > 0 ? new_policy(arena, statements)
-                                           : NULL;
+                                           : nullptr;
 }

@@ -56,18 +56,19 @@ static const char *choose_name(struct arena *arena,
 {
     char *stem = arena_printf(arena, "%.*s", (int)STEM_LENGTH_MAX,
                               *wanted != '\0' ? wanted : "x");
-    const char *name =
-        role_is_name(wanted) && !config_is_word(wanted, "none") ? wanted : NULL;
+    const char *name = role_is_name(wanted) && !config_is_word(wanted, "none")
+                           ? wanted
+                           : nullptr;
 
     for (char *c = stem; *c != '\0'; c++) {
         if (!isalnum((unsigned char)*c) &&
-            (c == stem || strchr("-_.", *c) == NULL)) {
+            (c == stem || strchr("-_.", *c) == nullptr)) {
             *c = c == stem ? 'x' : '-';
         }
     }
     for (size_t i = 1;
-         name == NULL || json_object_get(taken, name) != NULL ||
-         (name != wanted && json_object_get(others, name) != NULL);
+         name == nullptr || json_object_get(taken, name) != nullptr ||
+         (name != wanted && json_object_get(others, name) != nullptr);
          i++) {
         /* Many names may have one stem, so do not count through all of them. */
         i = i == 10 ? i + json_object_size(taken) : i;
@@ -91,11 +92,11 @@ static json_t *fill_in_name(struct arena *arena,
     struct text text = { .arena = arena };
     json_t *filled;
 
-    if (strstr(rest, "aws:user") == NULL) {
+    if (strstr(rest, "aws:user") == nullptr) {
         return policy;
     }
     for (const char *c = name; *c != '\0'; c++) {
-        if ((unsigned char)*c < ' ' || strchr("\"\\*?$", *c) != NULL) {
+        if ((unsigned char)*c < ' ' || strchr("\"\\*?$", *c) != nullptr) {
             name = "${unusable-name}";
             break;
         }
@@ -113,10 +114,10 @@ static json_t *fill_in_name(struct arena *arena,
             text_add_char(&text, *rest++);
         }
     }
-    filled = json_loads(text_get(&text), JSON_DECODE_ANY, NULL);
+    filled = json_loads(text_get(&text), JSON_DECODE_ANY, nullptr);
     /* A statement that is no object becomes a Deny of everything. */
     return document_keep(
-        arena, filled != NULL ? filled : json_pack("{s:n}", "Statement"));
+        arena, filled != nullptr ? filled : json_pack("{s:n}", "Statement"));
 }
 
 /* Write the section of a policy, and return its name, or "" for NULL. */
@@ -127,7 +128,7 @@ static const char *write_policy(struct iam *iam,
     struct conversion *conversion = iam->conversion;
     const char *name;
 
-    if (policy == NULL) {
+    if (policy == nullptr) {
         return "";
     }
     name = choose_name(conversion->arena, wanted, iam->written, iam->policies);
@@ -159,7 +160,7 @@ static void grant_policy(struct iam *iam,
 {
     struct arena *arena = iam->conversion->arena;
     const char *label = arena_printf(arena, "%s %s", kind, name);
-    json_t *filled = grant->renamed != NULL
+    json_t *filled = grant->renamed != nullptr
                          ? fill_in_name(arena, policy, grant->renamed)
                          : policy;
 
@@ -167,9 +168,9 @@ static void grant_policy(struct iam *iam,
         label = arena_printf(arena, "%s, for %s", label, grant->renamed);
         name = arena_printf(arena, "%s-%s", name, grant->renamed);
     }
-    if (json_object_get(iam->sections, label) == NULL) {
+    if (json_object_get(iam->sections, label) == nullptr) {
         json_t *rewritten = conversion_rewrite_policy(
-            iam->conversion, filled, NULL, strcmp(kind, "key") == 0, label);
+            iam->conversion, filled, nullptr, strcmp(kind, "key") == 0, label);
 
         (void)json_object_set_new(
             iam->sections, label,
@@ -193,13 +194,14 @@ static void deny_implied(struct iam *iam,
         (void)json_array_extend(statements,
                                 json_object_get(policy, "Statement"));
     }
-    denials = conversion_deny_implied(iam->conversion, statements, NULL, label);
+    denials =
+        conversion_deny_implied(iam->conversion, statements, nullptr, label);
     if (json_array_size(denials) == 0) {
         return;
     }
     policy = document_keep(arena, json_pack("{s:O}", "Statement", denials));
     text = document_print(arena, policy, JSON_COMPACT);
-    if (json_object_get(iam->sections, text) == NULL) {
+    if (json_object_get(iam->sections, text) == nullptr) {
         (void)json_object_set_new(
             iam->sections, text,
             json_string(write_policy(iam, "not-implied", policy)));
@@ -216,10 +218,10 @@ static void grant_mapping(struct iam *iam,
                               conversion_member(mapping, "policy"));
     const char *name;
 
-    while ((name = strtok_r(rest, ",", &rest)) != NULL) {
+    while ((name = strtok_r(rest, ",", &rest)) != nullptr) {
         json_t *policy = json_object_get(iam->policies, name);
 
-        if (policy != NULL) {
+        if (policy != nullptr) {
             grant_policy(iam, grant, "policy", name, policy);
         } else {
             conversion_note(
@@ -246,7 +248,7 @@ static const char *finish_grant(struct iam *iam,
     deny_implied(iam, grant, label);
     json_object_foreach (grant->sections, section, policy) {
         text_printf(&list, "%s%s", list.size > 0 ? ", " : "", section);
-        size += json_dumpb(policy, NULL, 0, JSON_COMPACT);
+        size += json_dumpb(policy, nullptr, 0, JSON_COMPACT);
     }
     if (size > CLUSTER_S3_TEXT_SIZE_MAX) {
         conversion_note(iam->conversion,
@@ -263,7 +265,7 @@ static void add_spare_policies(struct iam *iam)
 {
     static const char *const built_in[] = { "consoleAdmin", "diagnostics",
                                             "readonly",     "readwrite",
-                                            "writeonly",    NULL };
+                                            "writeonly",    nullptr };
     struct grant grant = { .sections = document_keep(iam->conversion->arena,
                                                      json_object()) };
     const char *name;
@@ -284,7 +286,7 @@ static bool write_key(struct iam *iam,
                       const char *user)
 {
     json_int_t n_keys = json_integer_value(json_object_get(iam->n_keys, user));
-    const char *reason = NULL;
+    const char *reason = nullptr;
 
     if (!access_key_is_importable(pair.id)) {
         reason =
@@ -294,12 +296,12 @@ static bool write_key(struct iam *iam,
     } else if (s3_user_has_variable(pair.secret)) {
         reason =
             "its secret key looks like a variable that nothing has expanded";
-    } else if (json_object_get(iam->key_ids, pair.id) != NULL) {
+    } else if (json_object_get(iam->key_ids, pair.id) != nullptr) {
         reason = "the export has it twice";
     } else if (n_keys == CLUSTER_S3_KEYS_MAX) {
         reason = "a user has at most 100 keys";
     }
-    if (reason != NULL) {
+    if (reason != nullptr) {
         conversion_note(iam->conversion, "key %s: not carried, because %s",
                         pair.id, reason);
         return false;
@@ -308,7 +310,7 @@ static bool write_key(struct iam *iam,
     (void)json_object_set_new(iam->key_ids, pair.id, json_true());
     /* A secret key is ASCII, so it cannot contain the typographic quotes. */
     text_printf(&iam->conversion->text,
-                strchr(pair.secret, '"') == NULL
+                strchr(pair.secret, '"') == nullptr
                     ? "\n[key %s]\nuser = %s\nsecret_key = \"%s\"\n"
                     : "\n[key %s]\nuser = %s\nsecret_key = \u201c%s\u201d\n",
                 pair.id, user, pair.secret);
@@ -343,10 +345,10 @@ static const char *find_obstacle(const struct iam *iam, const json_t *account)
     if (!is_enabled(account)) {
         return "it is disabled";
     }
-    if (json_object_get(iam->names, parent) != NULL) {
-        return NULL;
+    if (json_object_get(iam->names, parent) != nullptr) {
+        return nullptr;
     }
-    if (json_object_get(iam->users, parent) != NULL) {
+    if (json_object_get(iam->users, parent) != nullptr) {
         return arena_printf(
             arena, "its parent %s is disabled, or is in a disabled group",
             parent);
@@ -364,21 +366,22 @@ static void add_account(struct iam *iam, const char *id, const json_t *account)
     const char *user = conversion_member(iam->names, parent);
     const char *obstacle = find_obstacle(iam, account);
     json_t *policy = json_object_get(account, "sessionPolicy");
-    struct grant grant = { .renamed = strcmp(parent, user) != 0 ? parent : NULL,
-                           .sections = document_keep(conversion->arena,
-                                                     json_object()) };
+    struct grant grant = {
+        .renamed = strcmp(parent, user) != 0 ? parent : nullptr,
+        .sections = document_keep(conversion->arena, json_object())
+    };
     /* As in MinIO, a policy without a version and statements is none. */
     bool is_narrowed =
         *conversion_member(policy, "Version") != '\0' ||
         json_array_size(json_object_get(policy, "Statement")) > 0 ||
-        (policy != NULL && !json_is_null(policy) && !json_is_object(policy));
-    const char *sections = NULL;
+        (policy != nullptr && !json_is_null(policy) && !json_is_object(policy));
+    const char *sections = nullptr;
     int64_t expires_ms = 0;
 
-    if (obstacle == NULL && !parse_expiry(account, &expires_ms)) {
+    if (obstacle == nullptr && !parse_expiry(account, &expires_ms)) {
         obstacle = "its expiry is invalid";
     }
-    if (obstacle != NULL) {
+    if (obstacle != nullptr) {
         conversion_note(conversion, "key %s: not carried, because %s", id,
                         obstacle);
         return;
@@ -393,7 +396,7 @@ static void add_account(struct iam *iam, const char *id, const json_t *account)
                    user)) {
         return;
     }
-    if (sections != NULL) {
+    if (sections != nullptr) {
         text_printf(&conversion->text, "policy = %s\n", sections);
     }
     if (expires_ms != 0) {
@@ -426,8 +429,8 @@ static void read_groups(struct iam *iam)
                 (void)json_object_set_new(iam->locked_out, member,
                                           json_string(name));
             }
-            if (member != NULL &&
-                json_object_get(iam->memberships, member) == NULL) {
+            if (member != nullptr &&
+                json_object_get(iam->memberships, member) == nullptr) {
                 (void)json_object_set_new(iam->memberships, member,
                                           json_array());
             }
@@ -452,7 +455,7 @@ static void add_user(struct iam *iam, const char *old_name, const json_t *user)
                         old_name);
         return;
     }
-    if (json_object_get(iam->locked_out, old_name) != NULL) {
+    if (json_object_get(iam->locked_out, old_name) != nullptr) {
         conversion_note(
             conversion,
             "user %s: not carried, because its group %s is disabled", old_name,
@@ -489,7 +492,7 @@ static void note_outsiders(struct iam *iam,
     json_t *mapping;
 
     json_object_foreach (mappings, name, mapping) {
-        if (json_object_get(known, name) == NULL) {
+        if (json_object_get(known, name) == nullptr) {
             conversion_note(
                 iam->conversion,
                 "%s %s: not carried, because it is from LDAP or OpenID", kind,
@@ -564,7 +567,7 @@ int conversion_add_users(struct conversion *conversion)
     if (rc != 0) {
         return rc;
     }
-    if (iam.users == NULL) {
+    if (iam.users == nullptr) {
         conversion_note(conversion, "all users: not carried, because no export "
                                     "of 'mc admin cluster iam' was given");
         return 0;
@@ -573,8 +576,8 @@ int conversion_add_users(struct conversion *conversion)
         conversion_note(conversion, "%s", differences[i]);
     }
     (void)json_object_set_new(iam.n_keys, SERVER_S3_USER, json_integer(1));
-    if (conversion->root != NULL &&
-        json_object_get(iam.users, conversion->root) == NULL) {
+    if (conversion->root != nullptr &&
+        json_object_get(iam.users, conversion->root) == nullptr) {
         (void)json_object_set_new(iam.names, conversion->root,
                                   json_string(SERVER_S3_USER));
     }
@@ -592,7 +595,7 @@ int conversion_add_users(struct conversion *conversion)
     }
     add_spare_policies(&iam);
     note_outsiders(&iam, iam.user_policies, iam.users, "user");
-    note_outsiders(&iam, iam.sts_policies, NULL, "user");
+    note_outsiders(&iam, iam.sts_policies, nullptr, "user");
     note_outsiders(&iam, iam.group_policies, iam.groups, "group");
     return 0;
 }

@@ -23,12 +23,12 @@ static const char *shorten(char *name)
 {
     const char *start = name, *file = name;
 
-    for (char *c = name; (c = strpbrk(c, "/\\")) != NULL; c++) {
+    for (char *c = name; (c = strpbrk(c, "/\\")) != nullptr; c++) {
         *c = '/';
         start = file;
         file = c + 1;
     }
-    return *file == '\0' || *file == '.' ? NULL : start;
+    return *file == '\0' || *file == '.' ? nullptr : start;
 }
 
 /* Returns the reason of a failure, or NULL. The sizes that the archive declares
@@ -41,7 +41,7 @@ static const char *read_file(struct archive *archive, json_t *files)
     int size;
 
     if (unzGetCurrentFileInfo64(archive->zip, &info, path, sizeof path - 1,
-                                NULL, 0, NULL, 0) != UNZ_OK ||
+                                nullptr, 0, nullptr, 0) != UNZ_OK ||
         info.size_filename >= sizeof path ||
         unzOpenCurrentFile(archive->zip) != UNZ_OK) {
         return DAMAGED;
@@ -56,31 +56,31 @@ static const char *read_file(struct archive *archive, json_t *files)
     }
     archive->n_left -= (unsigned)size;
     name = shorten(path);
-    if (name == NULL) {
-        return NULL;
+    if (name == nullptr) {
+        return nullptr;
     }
-    if (strstr(name, ".zip") != NULL &&
-        strchr(strstr(name, ".zip"), '/') == NULL) {
+    if (strstr(name, ".zip") != nullptr &&
+        strchr(strstr(name, ".zip"), '/') == nullptr) {
         return "it contains another archive: give the file that mc has written";
     }
-    if (strchr(name, '/') == NULL &&
-        (strstr(name, ".json") != NULL || strstr(name, ".xml") != NULL)) {
+    if (strchr(name, '/') == nullptr &&
+        (strstr(name, ".json") != nullptr || strstr(name, ".xml") != nullptr)) {
         return "its files have lost their folders: give the file that mc has "
                "written";
     }
-    if (json_object_get(files, name) != NULL) {
+    if (json_object_get(files, name) != nullptr) {
         return "it repeats a file: give one export of each kind";
     }
     return json_object_set_new_nocheck(
                files, name,
                json_stringn_nocheck(archive->buffer, (size_t)size)) != 0
                ? "out of memory"
-               : NULL;
+               : nullptr;
 }
 
 static const char *read_files(struct archive *archive, json_t *files)
 {
-    const char *reason = NULL;
+    const char *reason = nullptr;
     unz_global_info64 info;
 
     if (unzGetGlobalInfo64(archive->zip, &info) != UNZ_OK) {
@@ -89,7 +89,7 @@ static const char *read_files(struct archive *archive, json_t *files)
     if (info.number_entry > EXPORT_FILES_MAX) {
         return "the archive has more than 100,000 files";
     }
-    for (size_t i = 0; i < info.number_entry && reason == NULL; i++) {
+    for (size_t i = 0; i < info.number_entry && reason == nullptr; i++) {
         int rc = i == 0 ? unzGoToFirstFile(archive->zip)
                         : unzGoToNextFile(archive->zip);
 
@@ -104,10 +104,11 @@ static bool is_empty_archive(const char *path)
 {
     FILE *file = fopen(path, "re");
     char bytes[23];
-    bool is_empty = file != NULL && fread(bytes, 1, sizeof bytes, file) == 22 &&
+    bool is_empty = file != nullptr &&
+                    fread(bytes, 1, sizeof bytes, file) == 22 &&
                     memcmp(bytes, "PK\5\6\0\0\0\0\0\0\0\0", 12) == 0;
 
-    if (file != NULL) {
+    if (file != nullptr) {
         (void)fclose(file);
     }
     return is_empty;
@@ -126,17 +127,17 @@ int export_read(const char *path, json_t *files, struct errmsg *msg)
         return rc;
     }
     archive.zip = unzOpen64(path);
-    if (archive.zip != NULL) {
+    if (archive.zip != nullptr) {
         archive.buffer = malloc(EXPORT_SIZE_MAX + 1);
-        reason = archive.buffer != NULL ? read_files(&archive, files)
-                                        : "out of memory";
+        reason = archive.buffer != nullptr ? read_files(&archive, files)
+                                           : "out of memory";
         free(archive.buffer);
         (void)unzClose(archive.zip);
     } else if (is_empty_archive(path)) {
         return 0;
     }
-    if (reason != NULL) {
+    if (reason != nullptr) {
         errmsg_set(msg, "%s: %s", path, reason);
     }
-    return reason != NULL ? -EINVAL : 0;
+    return reason != nullptr ? -EINVAL : 0;
 }

@@ -72,7 +72,7 @@ static int check_data(struct check *check)
         add(check, "data", "the last transfer failed: %s",
             check->schedule->failure);
     }
-    if (point == NULL) {
+    if (point == nullptr) {
         add(check, "data", "there is no recovery point yet");
         return 0;
     }
@@ -96,7 +96,7 @@ static int64_t measure(struct check *check, const struct site *site)
                                    .map = site->map,
                                    .timeout_ms = COMMAND_TIMEOUT_MS };
     struct usage_total total = { .ino = site->root };
-    int rc = site->map != NULL ? tree_path_measure(&client, &total) : 0;
+    int rc = site->map != nullptr ? tree_path_measure(&client, &total) : 0;
 
     if (rc != 0) {
         add(check, "space", "cannot measure the %s: %s",
@@ -156,12 +156,12 @@ static int check_mirror(struct check *check)
     }
     if (open_source(check, &why) != 0) {
         add(check, "source", "%s%s",
-            source->map == NULL
+            source->map == nullptr
                 ? "users, clients, keys and rules are unchecked: "
                 : "",
             why.text);
     }
-    if (source->map != NULL) {
+    if (source->map != nullptr) {
         mirror_compare_sites(
             &(struct mirror_comparison){ check->schedule->mirror, source,
                                          target, check->path, report, check });
@@ -178,7 +178,7 @@ static int check_all(struct mirror_work *work)
                            .findings = { json_array(), json_array() } };
     struct statvfs space = { 0 };
     size_t n_mirrors = 0;
-    int rc = call->operands[0] != NULL && work->existing == NULL
+    int rc = call->operands[0] != nullptr && work->existing == nullptr
                  ? mirror_work_refuse_missing(work)
                  : site_connect(&work->target, work->run->msg);
 
@@ -188,8 +188,8 @@ static int check_all(struct mirror_work *work)
     check.free_size = (int64_t)(space.f_bavail * space.f_frsize);
     for (size_t i = 0; rc == 0 && i < work->schedules->n_schedule; i++) {
         check.schedule = work->schedules->schedule[i];
-        if (check.schedule->mirror != NULL &&
-            (work->existing == NULL || work->existing == check.schedule)) {
+        if (check.schedule->mirror != nullptr &&
+            (work->existing == nullptr || work->existing == check.schedule)) {
             rc = check_mirror(&check);
             n_mirrors++;
         }

@@ -42,13 +42,14 @@ static int parse_source(const struct tree_call *call,
     int length = snprintf(settings->source, PATH_MAX, "%s", call->operands[0]);
     char *colon = strstr(settings->source, ":/");
 
-    if (length >= PATH_MAX || colon == NULL || colon == settings->source) {
+    if (length >= PATH_MAX || colon == nullptr || colon == settings->source) {
         errmsg_set(msg,
                    "invalid source '%s': write HOST:DIR, such as node1:/home",
                    call->operands[0]);
         return -EINVAL;
     }
-    if (identity != NULL && realpath(identity, settings->identity) == NULL) {
+    if (identity != nullptr &&
+        realpath(identity, settings->identity) == nullptr) {
         errmsg_set(msg, "invalid --source-identity '%s': %s", identity,
                    strerrordesc_np(errno));
         return -EINVAL;
@@ -77,7 +78,7 @@ static int parse(const struct mirror_work *work,
                                 &mirror->max_age_s, msg) != 0) {
         return -EINVAL;
     }
-    if (rate != NULL && config_parse_rate(rate, &mirror->bytes_per_s) != 0) {
+    if (rate != nullptr && config_parse_rate(rate, &mirror->bytes_per_s) != 0) {
         errmsg_set(
             msg,
             "invalid --bandwidth '%s': expected bytes per second, such as 50M",
@@ -87,7 +88,7 @@ static int parse(const struct mirror_work *work,
     settings->has_retention = mirror_work_has_retention(schedule);
     mirror_work_inherit(work, schedule);
     mirror->max_age_s = mirror->max_age_s != 0 ? mirror->max_age_s : MAX_AGE_S;
-    mirror->allows_plaintext = tree_call_option(call, "plaintext") != NULL;
+    mirror->allows_plaintext = tree_call_option(call, "plaintext") != nullptr;
     mirror->hold = settings->hold.name;
     schedule->mirror = mirror;
     return snapshot_schedule_check(schedule, msg);
@@ -120,13 +121,13 @@ static int check_source(struct mirror_work *work)
 static int follow_retention(const struct mirror_work *work,
                             Gabion__SnapshotSchedule *schedule)
 {
-    Gabion__ListSnapshotsReply *list = NULL;
+    Gabion__ListSnapshotsReply *list = nullptr;
     int rc = snapshot_client_list(&work->source.cluster, true, &list,
                                   work->run->msg);
     const Gabion__SnapshotSchedule *original =
-        rc == 0 ? mirror_schedules_find(list, work->source.root) : NULL;
+        rc == 0 ? mirror_schedules_find(list, work->source.root) : nullptr;
 
-    if (original != NULL && !mirror_schedules_extend(schedule, original)) {
+    if (original != nullptr && !mirror_schedules_extend(schedule, original)) {
         (void)fprintf(stderr,
                       "gabion: warning: the mirror keeps fewer snapshots than "
                       "its source, which has %s\n",
@@ -149,7 +150,7 @@ static int create_volume(struct mirror_work *work)
 static int convert_if_unused(struct mirror_work *work)
 {
     int rc = work->directory.ino != 0 && S_ISDIR(work->directory.type) &&
-                     work->existing == NULL
+                     work->existing == nullptr
                  ? command_convert_unused(work->run, &work->directory)
                  : 0;
 
@@ -162,20 +163,20 @@ static int check_changes(struct mirror_work *work,
                          const Gabion__Snapshot *common)
 {
     const char *path = work->directory.path;
-    char *changed = NULL;
-    int rc = work->existing == NULL || work->existing->mirror->is_ending
+    char *changed = nullptr;
+    int rc = work->existing == nullptr || work->existing->mirror->is_ending
                  ? site_find_change(&work->target, path, common, &changed,
                                     work->run->msg)
                  : 0;
 
-    if (rc == 0 && changed != NULL && common->origin != 0) {
+    if (rc == 0 && changed != nullptr && common->origin != 0) {
         errmsg_set(work->run->msg,
                    "%s has changed since %s received the snapshot %s: to fail "
                    "back, run gabion mirror add at the other site; --force "
                    "rolls the changes back, and keeps them in a snapshot",
                    changed, path, common->name);
         rc = -ENOTEMPTY;
-    } else if (rc == 0 && changed != NULL) {
+    } else if (rc == 0 && changed != nullptr) {
         (void)fprintf(stderr,
                       "gabion: warning: the first transfer rolls back the "
                       "changes since %s@%s, and keeps them in a snapshot\n",
@@ -189,7 +190,7 @@ static int check_changes(struct mirror_work *work,
 static int prepare_target(struct mirror_work *work)
 {
     const Gabion__Mirror *old =
-        work->existing != NULL ? work->existing->mirror : NULL;
+        work->existing != nullptr ? work->existing->mirror : nullptr;
     const Gabion__Snapshot *common;
     Gabion__Attr attr;
     int rc;
@@ -202,15 +203,15 @@ static int prepare_target(struct mirror_work *work)
                    work->directory.path);
         return -ENOTDIR;
     }
-    if (tree_call_option(work->run->call, "force") != NULL) {
+    if (tree_call_option(work->run->call, "force") != nullptr) {
         return 0;
     }
     common =
         mirror_plan_make(&work->source, &work->target, MIRROR_HOLD_PREFIX).copy;
-    if (common != NULL) {
+    if (common != nullptr) {
         return check_changes(work, common);
     }
-    if (old != NULL &&
+    if (old != nullptr &&
         strcmp(old->hold,
                mirror_plan_hold(&work->source, &work->target).name) == 0) {
         return 0;
@@ -234,29 +235,30 @@ static int rename_hold(struct mirror_work *work, char *old, char *hold)
     const struct site *target = &work->target;
     int rc = site_hold(target, hold,
                        mirror_plan_recovery_point(target->list, target->root),
-                       NULL, msg);
+                       nullptr, msg);
 
     if (rc == 0) {
-        rc = site_hold(target, old, NULL, NULL, msg);
+        rc = site_hold(target, old, nullptr, nullptr, msg);
     }
-    return rc != 0 ? rc : site_hold(&work->source, old, NULL, NULL, msg);
+    return rc != 0 ? rc : site_hold(&work->source, old, nullptr, nullptr, msg);
 }
 
 static int store(struct mirror_work *work, struct settings *settings)
 {
-    char *old = work->existing != NULL ? work->existing->mirror->hold : NULL;
+    char *old =
+        work->existing != nullptr ? work->existing->mirror->hold : nullptr;
     int rc;
 
     settings->hold = mirror_plan_hold(&work->source, &work->target);
     settings->schedule.directory = work->directory.ino;
     settings->schedule.path = work->directory.path;
-    if (work->existing != NULL) {
+    if (work->existing != nullptr) {
         settings->mirror.report = work->existing->mirror->report;
     }
     rc = site_change_schedule(&work->target,
                               GABION__SNAPSHOT_ACTION__SNAPSHOT_SCHEDULE,
                               &settings->schedule, work->run->msg);
-    return rc == 0 && old != NULL && strcmp(old, settings->hold.name) != 0
+    return rc == 0 && old != nullptr && strcmp(old, settings->hold.name) != 0
                ? rename_hold(work, old, settings->hold.name)
                : rc;
 }
@@ -385,16 +387,16 @@ static int serve(struct mirror_work *work)
 {
     const struct tree_call *call = work->run->call;
     const struct mirror_service service = { work->target.address,
-                                            work->existing != NULL
+                                            work->existing != nullptr
                                                 ? work->existing->directory
                                                 : 0,
                                             stdout, call->json };
 
-    if (call->operands[0] != NULL && work->existing == NULL) {
+    if (call->operands[0] != nullptr && work->existing == nullptr) {
         return mirror_work_refuse_missing(work);
     }
     (void)signal(SIGPIPE, SIG_IGN);
-    if (tree_call_option(call, "once") != NULL) {
+    if (tree_call_option(call, "once") != nullptr) {
         return mirror_service_run_once(&service, work->schedules,
                                        work->run->msg);
     }

@@ -42,7 +42,7 @@ static const struct cluster_client_entry *find_client(
             return &map->clients[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Get the present path of the directory to which a client is confined, or after
@@ -54,7 +54,7 @@ static int find_top(const struct site *site,
     const char *path = client->confines.path;
     int rc;
 
-    if (path == NULL || path[0] == '\0') {
+    if (path == nullptr || path[0] == '\0') {
         (void)snprintf(ret_path, PATH_MAX, "/");
         return 0;
     }
@@ -63,7 +63,7 @@ static int find_top(const struct site *site,
         return 0;
     }
     rc = tree_path_of(site->cluster.rpc, site->map, client->confines.root, path,
-                      ret_path, NULL);
+                      ret_path, nullptr);
     if (rc != 0) {
         (void)snprintf(ret_path, PATH_MAX, "%s", path);
     }
@@ -100,12 +100,12 @@ static const char *squash_text(Gabion__Squash squash)
 
 static const char *policy_of(const struct cluster_client_entry *client)
 {
-    return client->s3.identity != NULL ? client->s3.identity->policy : "";
+    return client->s3.identity != nullptr ? client->s3.identity->policy : "";
 }
 
 static size_t count_webs(const struct cluster_client_entry *client)
 {
-    return client->s3.identity != NULL ? client->s3.identity->n_web : 0;
+    return client->s3.identity != nullptr ? client->s3.identity->n_web : 0;
 }
 
 static void compare_identities(const struct mirror_comparison *sites,
@@ -180,7 +180,7 @@ static void compare_client(const struct mirror_comparison *sites,
     char path[2 * PATH_MAX], own_top[PATH_MAX];
 
     site_translate(is_inside ? top : source, source, sites->path, path);
-    if (own == NULL) {
+    if (own == nullptr) {
         add(sites, MIRROR_MISSING, kind,
             "%s, which can use %s, does not exist at this site: see gabion %s "
             "add",
@@ -216,8 +216,8 @@ static void check_own_client(const struct mirror_comparison *sites,
         find_client(source->map, own->name, false);
     char top[PATH_MAX];
 
-    if (client == NULL) {
-        bool is_removed = find_client(source->map, own->name, true) != NULL;
+    if (client == nullptr) {
+        bool is_removed = find_client(source->map, own->name, true) != nullptr;
 
         add(sites, is_removed ? MIRROR_MISSING : MIRROR_DIFFERENT, kind_of(own),
             "%s can use %s at this site, but %s at the source", own->name,
@@ -234,7 +234,7 @@ static void compare_access(const struct mirror_comparison *sites)
 {
     const struct site *source = sites->source;
     const struct site *target = sites->target;
-    struct identity *identity = NULL;
+    struct identity *identity = nullptr;
     struct errmsg unused;
     char top[PATH_MAX];
     uint64_t own_id = 0;
@@ -266,14 +266,14 @@ static void compare_access(const struct mirror_comparison *sites)
 static const struct site_rule *find_rule(const struct site_rules *rules,
                                          const struct site_rule *wanted)
 {
-    const struct site_rule *found = NULL;
+    const struct site_rule *found = nullptr;
 
     for (size_t i = 0; i < rules->n; i++) {
         const struct site_rule *rule = &rules->items[i];
 
         if (strcmp(rule->subject, wanted->subject) == 0 &&
             strcmp(rule->kind, wanted->kind) == 0 &&
-            (found == NULL || strcmp(rule->value, wanted->value) == 0)) {
+            (found == nullptr || strcmp(rule->value, wanted->value) == 0)) {
             found = rule;
         }
     }
@@ -288,7 +288,7 @@ static void report_rules(const struct mirror_comparison *sites,
         const struct site_rule *rule = &source->items[i];
         const struct site_rule *own = find_rule(target, rule);
 
-        if (own == NULL) {
+        if (own == nullptr) {
             add(sites, MIRROR_DIFFERENT, rule->kind,
                 "%s has %s only at the source", rule->subject, rule->value);
         } else if (strcmp(own->value, rule->value) != 0) {
@@ -300,7 +300,7 @@ static void report_rules(const struct mirror_comparison *sites,
     for (size_t i = 0; i < target->n; i++) {
         const struct site_rule *own = &target->items[i];
 
-        if (!own->is_harmless && find_rule(source, own) == NULL) {
+        if (!own->is_harmless && find_rule(source, own) == nullptr) {
             add(sites, MIRROR_DIFFERENT, own->kind,
                 "%s has %s only at this site", own->subject, own->value);
         }

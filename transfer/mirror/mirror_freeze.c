@@ -59,7 +59,7 @@ static int check_mounts(const struct site *site,
             rc = is_mount && mount->idle_ms > IDLE_MS_MAX ? -EBUSY : -EAGAIN;
         }
     }
-    gabion__list_mounts_reply__free_unpacked(list, NULL);
+    gabion__list_mounts_reply__free_unpacked(list, nullptr);
     return rc;
 }
 
@@ -72,7 +72,7 @@ static int await_mounts(const struct site *site,
     int rc;
 
     do {
-        (void)poll(NULL, 0, POLL_MS);
+        (void)poll(nullptr, 0, POLL_MS);
         if (site->address.is_interrupted()) {
             errmsg_set(msg, "interrupted");
             return -EINTR;

@@ -29,7 +29,7 @@ static const Gabion__Snapshot *find_copy(const struct site *target,
             return target->list->snapshot[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 struct mirror_plan mirror_plan_make(const struct site *source,
@@ -37,8 +37,8 @@ struct mirror_plan mirror_plan_make(const struct site *source,
                                     const char *hold)
 {
     struct mirror_plan plan = { 0 };
-    const Gabion__Snapshot *oldest = NULL;
-    const Gabion__Snapshot *held = NULL;
+    const Gabion__Snapshot *oldest = nullptr;
+    const Gabion__Snapshot *held = nullptr;
     size_t n_waiting = 0;
 
     for (size_t i = source->list->n_snapshot; i-- > 0;) {
@@ -48,11 +48,11 @@ struct mirror_plan mirror_plan_make(const struct site *source,
             continue;
         }
         plan.copy = find_copy(target, send_origin(snapshot, source->root));
-        if (plan.copy != NULL) {
+        if (plan.copy != nullptr) {
             plan.base = snapshot;
             break;
         }
-        if (held == NULL && snapshot_has_hold(snapshot, hold)) {
+        if (held == nullptr && snapshot_has_hold(snapshot, hold)) {
             held = snapshot;
         }
         if (n_waiting++ == 0) {
@@ -60,9 +60,9 @@ struct mirror_plan mirror_plan_make(const struct site *source,
         }
         oldest = snapshot;
     }
-    if (held != NULL) {
+    if (held != nullptr) {
         plan.next = held;
-    } else if (plan.base != NULL && n_waiting <= MIRROR_BACKLOG_MAX) {
+    } else if (plan.base != nullptr && n_waiting <= MIRROR_BACKLOG_MAX) {
         plan.next = oldest;
     }
     return plan;
@@ -118,14 +118,15 @@ int mirror_plan_check(const struct mirror_plan *plan,
                       const struct site *target,
                       struct errmsg *msg)
 {
-    if (plan->base == NULL && !is_same_source(mirror->hold, source, target)) {
+    if (plan->base == nullptr &&
+        !is_same_source(mirror->hold, source, target)) {
         errmsg_set(msg,
                    "another directory has replaced %s at the source: to follow "
                    "it, repeat gabion mirror add with --force",
                    mirror->path);
         return -ESTALE;
     }
-    if (plan->base == NULL && plan->next == NULL) {
+    if (plan->base == nullptr && plan->next == nullptr) {
         errmsg_set(msg,
                    "the source has no snapshot of %s: run gabion snapshot "
                    "schedule there",
@@ -149,7 +150,7 @@ bool mirror_plan_retry(struct mirror_retry *retry,
     }
     if (plan->next != plan->newest) {
         other = MIRROR_NEWEST;
-    } else if (plan->base != NULL && (rc == -EUCLEAN || rc == -EPERM)) {
+    } else if (plan->base != nullptr && (rc == -EUCLEAN || rc == -EPERM)) {
         other = MIRROR_IN_FULL;
     }
     if (other <= retry->way || rc == -ECANCELED || rc == -EINTR ||
@@ -181,7 +182,7 @@ const Gabion__Snapshot *mirror_plan_recovery_point(
             return snapshot;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 int64_t mirror_plan_taken_ms(const Gabion__Snapshot *snapshot)
@@ -197,9 +198,9 @@ Gabion__SnapshotSchedule *mirror_plan_find(
 {
     for (size_t i = 0; i < list->n_schedule; i++) {
         if (list->schedule[i]->directory == root &&
-            list->schedule[i]->mirror != NULL) {
+            list->schedule[i]->mirror != nullptr) {
             return list->schedule[i];
         }
     }
-    return NULL;
+    return nullptr;
 }

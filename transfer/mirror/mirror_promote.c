@@ -70,8 +70,8 @@ static void move_hold(const struct mirror_work *work, bool keeps_hold)
     char *hold = work->existing->mirror->hold;
     struct errmsg why = { "" };
 
-    if (site_hold(&work->target, hold, keeps_hold ? find_point(work) : NULL,
-                  NULL, &why) != 0) {
+    if (site_hold(&work->target, hold, keeps_hold ? find_point(work) : nullptr,
+                  nullptr, &why) != 0) {
         (void)fprintf(stderr,
                       "gabion: warning: cannot change the hold %s: %s\n", hold,
                       why.text);
@@ -82,9 +82,10 @@ static void move_hold(const struct mirror_work *work, bool keeps_hold)
 static void adopt_locks(const struct mirror_work *work)
 {
     const Gabion__Snapshot *point = find_point(work);
-    int rc = point != NULL ? carry_locks_adopt(work->target.client,
-                                               point->number, work->target.root)
-                           : 0;
+    int rc = point != nullptr
+                 ? carry_locks_adopt(work->target.client, point->number,
+                                     work->target.root)
+                 : 0;
 
     if (rc != 0) {
         (void)fprintf(stderr,
@@ -121,12 +122,12 @@ int mirror_promote_end(struct mirror_work *work, struct mirror_ending *ending)
                  ? site_set_access(target, SITE_WRITABLE, msg)
                  : 0;
     }
-    return rc != 0
-               ? rc
-               : site_change_schedule(
-                     target, GABION__SNAPSHOT_ACTION__SNAPSHOT_END_MIRROR,
-                     ending->successor != NULL ? ending->successor : schedule,
-                     msg);
+    return rc != 0 ? rc
+                   : site_change_schedule(
+                         target, GABION__SNAPSHOT_ACTION__SNAPSHOT_END_MIRROR,
+                         ending->successor != nullptr ? ending->successor
+                                                      : schedule,
+                         msg);
 }
 
 /* The newest snapshot of the source that is known not to have arrived, or NULL.
@@ -134,13 +135,14 @@ int mirror_promote_end(struct mirror_work *work, struct mirror_ending *ending)
 static const char *find_missing(const struct mirror_work *work)
 {
     const Gabion__MirrorReport *report =
-        work->existing != NULL ? work->existing->mirror->report : NULL;
+        work->existing != nullptr ? work->existing->mirror->report : nullptr;
     const Gabion__Snapshot *point = find_point(work);
 
-    return report != NULL && report->missing[0] != '\0' &&
-                   (point == NULL || strcmp(point->name, report->missing) != 0)
+    return report != nullptr && report->missing[0] != '\0' &&
+                   (point == nullptr ||
+                    strcmp(point->name, report->missing) != 0)
                ? report->missing
-               : NULL;
+               : nullptr;
 }
 
 static void print_warnings(const struct mirror_work *work,
@@ -160,14 +162,14 @@ static void print_warnings(const struct mirror_work *work,
         (void)fputs("gabion: warning: discarded an unfinished transfer\n",
                     stderr);
     }
-    if (missing != NULL) {
+    if (missing != nullptr) {
         (void)fprintf(
             stderr,
             "gabion: warning: the source's snapshot %s has not arrived\n",
             missing);
     }
-    if (point != NULL && site_has_lost(&work->target, point, &has_lost) == 0 &&
-        has_lost) {
+    if (point != nullptr &&
+        site_has_lost(&work->target, point, &has_lost) == 0 && has_lost) {
         (void)fprintf(stderr, "gabion: warning: %s %s\n", path, SITE_LOST_TEXT);
     }
 }
@@ -194,14 +196,14 @@ static void print_ended(const struct mirror_work *work,
         json_print(
             json_pack("{s:o,s:o,s:o,s:b}", "path", json_text(path),
                       "recovery_point",
-                      point != NULL ? json_text(point->name) : json_null(),
+                      point != nullptr ? json_text(point->name) : json_null(),
                       "missing_snapshot",
-                      missing != NULL ? json_text(missing) : json_null(),
+                      missing != nullptr ? json_text(missing) : json_null(),
                       "unfinished_transfer", ending->was_unfinished),
             stdout);
-    } else if (work->existing == NULL) {
+    } else if (work->existing == nullptr) {
         (void)printf("%s is writable, and is not a mirror\n", path);
-    } else if (point != NULL) {
+    } else if (point != nullptr) {
         (void)printf("%s is writable; its recovery point was %s, of %s\nit "
                      "lacks all later changes of the source\n",
                      path, point->name,
@@ -216,7 +218,7 @@ static int end(struct mirror_work *work, bool keeps_hold)
 {
     struct mirror_ending ending = {
         .keeps_hold = keeps_hold,
-        .is_forced = tree_call_option(work->run->call, "force") != NULL,
+        .is_forced = tree_call_option(work->run->call, "force") != nullptr,
     };
     int rc = mirror_promote_end(work, &ending);
 
@@ -238,7 +240,7 @@ static int promote_other(const struct mirror_work *work)
     if (site->root != 0 && site_is_volume(site) &&
         site->map->is_mirrored[ino_realm(site->root)]) {
         rc = site_set_access(site, SITE_WRITABLE, work->run->msg);
-    } else if (point == NULL ||
+    } else if (point == nullptr ||
                cluster_map_is_mirrored(site->map, ino_realm(site->root)) ||
                !snapshot_has_hold(point, MIRROR_HOLD_PREFIX)) {
         rc = mirror_work_refuse_missing(work);
@@ -251,10 +253,10 @@ static int promote_other(const struct mirror_work *work)
 
 static int promote(struct mirror_work *work)
 {
-    if (work->existing == NULL) {
+    if (work->existing == nullptr) {
         return promote_other(work);
     }
-    if (find_point(work) == NULL) {
+    if (find_point(work) == nullptr) {
         errmsg_set(work->run->msg,
                    "%s has no recovery point yet: wait for the first transfer, "
                    "or use gabion mirror remove",
@@ -275,7 +277,7 @@ static int remove_mirror(struct mirror_work *work)
     struct errmsg why = { "" };
     int rc;
 
-    if (work->existing == NULL) {
+    if (work->existing == nullptr) {
         return mirror_work_refuse_missing(work);
     }
     mirror = work->existing->mirror;
@@ -284,7 +286,7 @@ static int remove_mirror(struct mirror_work *work)
         (site_open_source(&work->source, mirror, work->run->is_interrupted,
                           &why) != 0 ||
          site_list(&work->source, &why) != 0 ||
-         site_hold(&work->source, mirror->hold, NULL, NULL, &why) != 0)) {
+         site_hold(&work->source, mirror->hold, nullptr, nullptr, &why) != 0)) {
         (void)fprintf(stderr,
                       "gabion: warning: end the hold %s with gabion snapshot "
                       "release at the source: %s\n",

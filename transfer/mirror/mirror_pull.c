@@ -106,7 +106,8 @@ static bool lacks_locks(const struct transfer *transfer)
     const struct mirror_pull *pull = transfer->pull;
     const Gabion__ListSnapshotsReply *list = pull->target->list;
 
-    for (size_t i = 0; pull->plan.base != NULL && i < list->n_snapshot; i++) {
+    for (size_t i = 0; pull->plan.base != nullptr && i < list->n_snapshot;
+         i++) {
         if (send_origin(list->snapshot[i], pull->target->root) ==
             send_origin(pull->plan.base, pull->source->root)) {
             return !list->snapshot[i]->has_locks &&
@@ -126,7 +127,7 @@ static bool can_resume(const struct transfer *transfer)
     return !lacks_locks(transfer) &&
            transfer->token.origin == send_origin(plan->next, root) &&
            transfer->token.base_origin ==
-               (plan->base != NULL ? send_origin(plan->base, root) : 0);
+               (plan->base != nullptr ? send_origin(plan->base, root) : 0);
 }
 
 /* send_stream(), with the files that the copy of the base lacks. */
@@ -136,10 +137,10 @@ static int send_with_lost(const struct mirror_pull *pull,
 {
     struct receive_lost lost = { 0 };
     struct send_totals unused;
-    uint64_t *resent = NULL;
+    uint64_t *resent = nullptr;
     int rc = 0;
 
-    if (config.base != NULL) {
+    if (config.base != nullptr) {
         const struct diff_root copy = { pull->plan.copy->number,
                                         pull->target->root, S_IFDIR };
         const struct diff_root base = { config.base->number, config.root,
@@ -175,7 +176,7 @@ static void *run_sender(void *context)
         .base = pull->plan.base,
         .key = &transfer->key,
         .sends_all_locks = lacks_locks(transfer),
-        .resume = can_resume(transfer) ? &transfer->token : NULL,
+        .resume = can_resume(transfer) ? &transfer->token : nullptr,
         .pace = pace,
         .bytes_per_s = pull->schedule->mirror->bytes_per_s,
     };
@@ -183,14 +184,14 @@ static void *run_sender(void *context)
     char name[NAME_MAX + 1];
 
     if (snapshot_list_find(pull->target->list, pull->target->root,
-                           snapshot.name) != NULL) {
+                           snapshot.name) != nullptr) {
         (void)snprintf(name, sizeof name, "%.240s-%08" PRIx32, snapshot.name,
                        (uint32_t)snapshot.id);
         snapshot.name = name;
     }
     note_result(transfer, send_with_lost(pull, config, &msg), msg.text);
     (void)shutdown(transfer->output.fd, SHUT_WR);
-    return NULL;
+    return nullptr;
 }
 
 static uint64_t recovery_number(const Gabion__ListSnapshotsReply *list,
@@ -198,14 +199,14 @@ static uint64_t recovery_number(const Gabion__ListSnapshotsReply *list,
 {
     const Gabion__Snapshot *point = mirror_plan_recovery_point(list, root);
 
-    return point != NULL && point->origin != 0 ? point->number : 0;
+    return point != nullptr && point->origin != 0 ? point->number : 0;
 }
 
 /* An outdated plan could receive an older snapshot after a newer one. */
 static int check_plan(const struct mirror_pull *pull, struct errmsg *msg)
 {
     const struct site *target = pull->target;
-    Gabion__ListSnapshotsReply *list = NULL;
+    Gabion__ListSnapshotsReply *list = nullptr;
     int rc = snapshot_client_list(&target->cluster, false, &list, msg);
 
     if (rc == 0 && recovery_number(list, target->root) >
@@ -228,7 +229,7 @@ static int admit(const struct receive_config *config, struct errmsg *msg)
         return rc;
     }
     schedule = mirror_plan_find(list, config->root);
-    if (schedule == NULL || schedule->mirror->is_ending) {
+    if (schedule == nullptr || schedule->mirror->is_ending) {
         errmsg_set(msg, "%s is no longer a mirror", config->path);
         rc = -ECANCELED;
     }
@@ -239,7 +240,7 @@ static int admit(const struct receive_config *config, struct errmsg *msg)
 static void *run_receiver(void *context)
 {
     struct transfer *transfer = context;
-    struct stream_reader *reader = NULL;
+    struct stream_reader *reader = nullptr;
     struct errmsg msg = { "" };
     int rc = stream_reader_new(stream_file_source(&transfer->input),
                                &transfer->key, &reader, &msg);
@@ -251,7 +252,7 @@ static void *run_receiver(void *context)
     note_result(transfer, rc, msg.text);
     (void)shutdown(transfer->input.fd, SHUT_RDWR);
     stream_reader_free(reader);
-    return NULL;
+    return nullptr;
 }
 
 static void watch(struct transfer *transfer)
@@ -278,7 +279,7 @@ static void run_threads(struct transfer *transfer)
     size_t n = 0;
 
     while (n < 2 &&
-           pthread_create(&threads[n], NULL, bodies[n], transfer) == 0) {
+           pthread_create(&threads[n], nullptr, bodies[n], transfer) == 0) {
         n++;
     }
     if (n == 2) {
@@ -288,7 +289,7 @@ static void run_threads(struct transfer *transfer)
     }
     (void)shutdown(transfer->input.fd, SHUT_RDWR);
     while (n > 0) {
-        (void)pthread_join(threads[--n], NULL);
+        (void)pthread_join(threads[--n], nullptr);
     }
 }
 
@@ -301,9 +302,9 @@ static int choose_base(struct mirror_pull *pull,
 
     if (token->origin == send_origin(plan->next, pull->source->root) &&
         token->base_origin == 0) {
-        plan->base = NULL;
+        plan->base = nullptr;
     }
-    while (plan->base != NULL && plan->copy->origin == 0) {
+    while (plan->base != nullptr && plan->copy->origin == 0) {
         int64_t n;
         int rc = receive_count_leftovers(pull->source->client, plan->base, &n);
 
@@ -337,7 +338,7 @@ static uint64_t find_authority(const struct site *site)
     struct errmsg unused;
     uint64_t authority = 0;
 
-    if (site->address.identity != NULL &&
+    if (site->address.identity != nullptr &&
         identity_load(site->address.identity, &identity, &unused) == 0) {
         authority = certificate_authority_id(identity_certificate(identity));
         identity_unref(identity);
@@ -381,7 +382,7 @@ static void repeat_revocations(const struct mirror_pull *pull)
             &(struct carry_access_target){ call.rpc, call.map, &why }, &carried,
             &arena);
     }
-    if (rc == 0 && source->removed_copies != NULL) {
+    if (rc == 0 && source->removed_copies != nullptr) {
         carried.identities = carry_identities_read(source, &arena);
         rc = carry_identities_apply(
             &call, &carried,
@@ -414,9 +415,9 @@ int mirror_pull_run(struct mirror_pull *pull,
                            pull->schedule->mirror->allows_plaintext,
                        .admit = admit,
                        .context = pull,
-                       .find_fallback = pull->plan.copy != NULL
+                       .find_fallback = pull->plan.copy != nullptr
                                             ? mirror_plan_recovery_point
-                                            : NULL },
+                                            : nullptr },
         .totals = ret_totals,
         .paced_ms = (double)clock_mono_ms(),
         .lock = PTHREAD_MUTEX_INITIALIZER,
@@ -432,7 +433,7 @@ int mirror_pull_run(struct mirror_pull *pull,
     }
     transfer.receiving.keeps_locks =
         mirror_plan_recovery_point(pull->target->list, pull->target->root) !=
-        (pull->plan.base != NULL ? pull->plan.copy : NULL);
+        (pull->plan.base != nullptr ? pull->plan.copy : nullptr);
     if (rc == 0 &&
         (getrandom(transfer.key.bytes, sizeof transfer.key.bytes, 0) < 0 ||
          socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, fds) != 0)) {

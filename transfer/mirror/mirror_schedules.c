@@ -17,7 +17,7 @@ static bool combine(Gabion__SnapshotSchedule *schedule,
     result.daily = MAX(result.daily, other->daily);
     result.weekly = MAX(result.weekly, other->weekly);
     result.monthly = MAX(result.monthly, other->monthly);
-    if (snapshot_schedule_check(&result, NULL) != 0) {
+    if (snapshot_schedule_check(&result, nullptr) != 0) {
         return false;
     }
     *schedule = result;
@@ -52,7 +52,7 @@ const Gabion__SnapshotSchedule *mirror_schedules_find(
             return list->schedule[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* `present` has the target's schedules. */
@@ -73,7 +73,7 @@ static int copy_to(const struct site *target,
     }
     gabion__snapshot_schedule__init(&schedule);
     old = mirror_schedules_find(present, directory.ino);
-    if (old != NULL) {
+    if (old != nullptr) {
         schedule = *old;
     }
     schedule.directory = directory.ino;
@@ -90,7 +90,7 @@ int mirror_schedules_copy(const struct site *source,
                           const char *path,
                           struct errmsg *msg)
 {
-    Gabion__ListSnapshotsReply *list = NULL, *present = NULL;
+    Gabion__ListSnapshotsReply *list = nullptr, *present = nullptr;
     int rc = snapshot_client_list(&source->cluster, true, &list, msg);
 
     rc = rc != 0 ? rc

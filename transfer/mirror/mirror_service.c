@@ -58,13 +58,13 @@ static void report(struct puller *puller,
     struct errmsg unused;
     struct errmsg text;
 
-    if (puller->target.list == NULL || puller->must_stop ||
+    if (puller->target.list == nullptr || puller->must_stop ||
         (puller->reported_ms != 0 &&
          clock_mono_ms() - puller->reported_ms < period_ms)) {
         return;
     }
     point = mirror_plan_recovery_point(puller->target.list, schedule.directory);
-    if (point != NULL) {
+    if (point != nullptr) {
         news.snapshot = point->name;
         news.snapshot_ms = mirror_plan_taken_ms(point);
     }
@@ -154,14 +154,14 @@ static bool has_source_moved(const struct puller *puller)
     char path[PATH_MAX];
 
     return tree_path_of(source->cluster.rpc, source->map, source->root,
-                        source->path, path, NULL) != 0 ||
+                        source->path, path, nullptr) != 0 ||
            strcmp(path, source->path) != 0;
 }
 
 static int list_sites(struct puller *puller, struct errmsg *msg)
 {
     const struct site_address *address = &puller->service->target;
-    int rc = puller->target.map == NULL
+    int rc = puller->target.map == nullptr
                  ? site_open(&puller->target, address,
                              puller->schedule->directory, msg)
                  : 0;
@@ -169,10 +169,10 @@ static int list_sites(struct puller *puller, struct errmsg *msg)
     if (rc == 0) {
         rc = site_list(&puller->target, msg);
     }
-    if (rc == 0 && puller->source.map != NULL && has_source_moved(puller)) {
+    if (rc == 0 && puller->source.map != nullptr && has_source_moved(puller)) {
         site_close(&puller->source);
     }
-    if (rc == 0 && puller->source.map == NULL) {
+    if (rc == 0 && puller->source.map == nullptr) {
         rc = site_open_source(&puller->source, puller->schedule->mirror,
                               address->is_interrupted, msg);
     }
@@ -225,22 +225,22 @@ static int pull_next(struct puller *puller,
     struct mirror_plan plan;
     int rc = make_plan(puller, &plan, msg);
 
-    if (rc == 0 && plan.copy != NULL) {
-        rc = site_hold(&puller->target, hold, plan.copy, NULL, msg);
+    if (rc == 0 && plan.copy != nullptr) {
+        rc = site_hold(&puller->target, hold, plan.copy, nullptr, msg);
     }
     if (rc != 0) {
         return rc;
     }
     (void)snprintf(puller->missing, sizeof puller->missing, "%s",
-                   plan.newest != NULL ? plan.newest->name : "");
+                   plan.newest != nullptr ? plan.newest->name : "");
     plan.next = way == MIRROR_IN_ORDER ? plan.next : plan.newest;
     rc = site_hold(&puller->source, hold, plan.base, plan.next, msg);
-    *ret_is_current = plan.next == NULL;
-    if (plan.next == NULL) {
+    *ret_is_current = plan.next == nullptr;
+    if (plan.next == nullptr) {
         return rc;
     }
     if (rc == 0) {
-        plan.base = way == MIRROR_IN_FULL ? NULL : plan.base;
+        plan.base = way == MIRROR_IN_FULL ? nullptr : plan.base;
         report(puller, 0, "comparing");
         rc = transfer(puller, plan, msg);
     }
@@ -268,7 +268,7 @@ static int learn_loss(struct puller *puller, struct errmsg *msg)
     bool has_lost = false;
     int rc;
 
-    if (point == NULL || point->id == puller->loss_id) {
+    if (point == nullptr || point->id == puller->loss_id) {
         return 0;
     }
     rc = site_connect(site, msg);
@@ -328,10 +328,10 @@ static void *run_puller(void *context)
         }
         pause_ms = rc == 0 ? POLL_MS : MIN(pause_ms * 3 / 2, RETRY_MS_MAX);
         for (int ms = 0; ms < pause_ms && !is_stopping(puller); ms += TICK_MS) {
-            (void)poll(NULL, 0, TICK_MS);
+            (void)poll(nullptr, 0, TICK_MS);
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* NULL when out of memory. */
@@ -342,18 +342,18 @@ static struct puller *puller_new(const struct mirror_service *service,
         malloc(gabion__snapshot_schedule__get_packed_size(schedule));
     struct puller *puller = calloc(1, sizeof *puller);
 
-    if (bytes != NULL && puller != NULL) {
+    if (bytes != nullptr && puller != nullptr) {
         puller->schedule = gabion__snapshot_schedule__unpack(
-            NULL, gabion__snapshot_schedule__pack(schedule, bytes), bytes);
+            nullptr, gabion__snapshot_schedule__pack(schedule, bytes), bytes);
     }
     free(bytes);
-    if (puller == NULL || puller->schedule == NULL) {
+    if (puller == nullptr || puller->schedule == nullptr) {
         free(puller);
-        return NULL;
+        return nullptr;
     }
     puller->service = service;
     gabion__mirror_report__init(&puller->report);
-    if (schedule->mirror->report != NULL) {
+    if (schedule->mirror->report != nullptr) {
         puller->report.data_size = schedule->mirror->report->data_size;
         puller->report.transfer_ms = schedule->mirror->report->transfer_ms;
         (void)snprintf(puller->missing, sizeof puller->missing, "%s",
@@ -364,10 +364,10 @@ static struct puller *puller_new(const struct mirror_service *service,
 
 static void puller_free(struct puller *puller)
 {
-    if (puller != NULL) {
+    if (puller != nullptr) {
         site_close(&puller->source);
         site_close(&puller->target);
-        gabion__snapshot_schedule__free_unpacked(puller->schedule, NULL);
+        gabion__snapshot_schedule__free_unpacked(puller->schedule, nullptr);
         free(puller);
     }
 }
@@ -377,7 +377,7 @@ static void puller_free(struct puller *puller)
 static bool serves(const struct mirror_service *service,
                    const Gabion__SnapshotSchedule *schedule)
 {
-    return schedule->mirror != NULL && !schedule->mirror->is_ending &&
+    return schedule->mirror != nullptr && !schedule->mirror->is_ending &&
            (service->directory == 0 ||
             service->directory == schedule->directory);
 }
@@ -387,16 +387,16 @@ static bool serves(const struct mirror_service *service,
 static void stop_outdated(struct puller **link,
                           const Gabion__ListSnapshotsReply *list)
 {
-    while (*link != NULL) {
+    while (*link != nullptr) {
         struct puller *puller = *link;
         const Gabion__SnapshotSchedule *now =
             mirror_plan_find(list, puller->schedule->directory);
 
-        if (now == NULL || now->due_ms != puller->schedule->due_ms) {
+        if (now == nullptr || now->due_ms != puller->schedule->due_ms) {
             puller->must_stop = true;
         }
         if (puller->must_stop &&
-            pthread_tryjoin_np(puller->thread, NULL) == 0) {
+            pthread_tryjoin_np(puller->thread, nullptr) == 0) {
             *link = puller->next;
             puller_free(puller);
         } else {
@@ -413,16 +413,16 @@ static void start_missing(const struct mirror_service *service,
     for (size_t i = 0; i < list->n_schedule; i++) {
         struct puller *puller = *pullers;
 
-        while (puller != NULL &&
+        while (puller != nullptr &&
                puller->schedule->directory != list->schedule[i]->directory) {
             puller = puller->next;
         }
-        if (puller != NULL || !serves(service, list->schedule[i])) {
+        if (puller != nullptr || !serves(service, list->schedule[i])) {
             continue;
         }
         puller = puller_new(service, list->schedule[i]);
-        if (puller != NULL &&
-            pthread_create(&puller->thread, NULL, run_puller, puller) == 0) {
+        if (puller != nullptr &&
+            pthread_create(&puller->thread, nullptr, run_puller, puller) == 0) {
             puller->next = *pullers;
             *pullers = puller;
         } else {
@@ -433,14 +433,15 @@ static void start_missing(const struct mirror_service *service,
 
 void mirror_service_run(const struct mirror_service *service)
 {
-    struct puller *pullers = NULL;
+    struct puller *pullers = nullptr;
     struct site site = { 0 };
 
     while (!service->target.is_interrupted()) {
-        Gabion__ListSnapshotsReply *list = NULL;
+        Gabion__ListSnapshotsReply *list = nullptr;
         struct errmsg msg = { "" };
-        int rc =
-            site.map == NULL ? site_open(&site, &service->target, 0, &msg) : 0;
+        int rc = site.map == nullptr
+                     ? site_open(&site, &service->target, 0, &msg)
+                     : 0;
 
         if (rc == 0) {
             rc = snapshot_client_list(&site.cluster, true, &list, &msg);
@@ -454,13 +455,13 @@ void mirror_service_run(const struct mirror_service *service)
                           msg.text);
             site_close(&site);
         }
-        (void)poll(NULL, 0, SCAN_MS);
+        (void)poll(nullptr, 0, SCAN_MS);
     }
-    while (pullers != NULL) {
+    while (pullers != nullptr) {
         struct puller *puller = pullers;
 
         pullers = puller->next;
-        (void)pthread_join(puller->thread, NULL);
+        (void)pthread_join(puller->thread, nullptr);
         puller_free(puller);
     }
     site_close(&site);
@@ -476,7 +477,7 @@ int mirror_service_run_once(const struct mirror_service *service,
         if (serves(service, schedules->schedule[i])) {
             struct puller *puller = puller_new(service, schedules->schedule[i]);
             struct errmsg why = { "out of memory" };
-            int rc = puller != NULL ? run_round(puller, &why) : -ENOMEM;
+            int rc = puller != nullptr ? run_round(puller, &why) : -ENOMEM;
 
             if (rc != 0 && first_rc == 0) {
                 errmsg_set(msg, "mirror %s: %s", schedules->schedule[i]->path,

@@ -44,14 +44,14 @@ static int check_options(const struct mirror_work *work)
     const char *reverse = option(work, "reverse-identity");
 
     if (work->existing->mirror->identity[0] != '\0' &&
-        option(work, "source-admin") == NULL) {
+        option(work, "source-admin") == nullptr) {
         errmsg_set(work->run->msg,
                    "a switch changes the source, so it needs --source-admin "
                    "with an administrator's identity of that cluster");
         return -EINVAL;
     }
-    if (reverse != NULL ? reverse[0] != '/' || strlen(reverse) >= PATH_MAX
-                        : work->target.address.identity != NULL) {
+    if (reverse != nullptr ? reverse[0] != '/' || strlen(reverse) >= PATH_MAX
+                           : work->target.address.identity != nullptr) {
         errmsg_set(work->run->msg,
                    "--reverse-identity needs the absolute path at which the "
                    "other site has its read-only identity for this cluster");
@@ -81,23 +81,23 @@ static int check_sites(const struct exchange *exchange)
     const struct mirror_work *own = exchange->own;
     const struct mirror_work *other = &exchange->other;
     const Gabion__Mirror *back =
-        other->existing != NULL ? other->existing->mirror : NULL;
+        other->existing != nullptr ? other->existing->mirror : nullptr;
 
     if (!site_is_volume(&other->target)) {
         errmsg_set(exchange->msg,
                    "the source %s is not a volume, so it cannot refuse "
                    "writers: see gabion volume convert",
                    other->directory.path);
-    } else if (back != NULL &&
+    } else if (back != nullptr &&
                strcmp(back->hold, own->existing->mirror->hold) != 0) {
         errmsg_set(exchange->msg, "the source is itself a mirror, of %s:%s",
                    back->hosts, back->path);
-    } else if (back != NULL ? back->is_ending
-                            : own->existing->mirror->is_ending) {
+    } else if (back != nullptr ? back->is_ending
+                               : own->existing->mirror->is_ending) {
         errmsg_set(exchange->msg,
                    "a promotion is unfinished at %s site: repeat gabion mirror "
                    "promote or add there",
-                   back != NULL ? "the other" : "this");
+                   back != nullptr ? "the other" : "this");
     } else {
         return mirror_work_check_overlap(other);
     }
@@ -133,8 +133,8 @@ static int catch_up(struct exchange *exchange)
     int rc;
 
     there.cluster = exchange->other.target.cluster;
-    gabion__snapshot__free_unpacked(exchange->snapshot, NULL);
-    exchange->snapshot = NULL;
+    gabion__snapshot__free_unpacked(exchange->snapshot, nullptr);
+    exchange->snapshot = nullptr;
     rc = command_take_snapshot(&there, &exchange->other.directory,
                                SNAPSHOT_PREFIX, &exchange->snapshot);
     if (rc == 0) {
@@ -151,14 +151,14 @@ static int fetch_final(struct exchange *exchange)
     int rc = -EAGAIN;
 
     for (int i = 0; rc == -EAGAIN && i < FINAL_TRIES; i++) {
-        char *changed = NULL;
+        char *changed = nullptr;
 
         rc = catch_up(exchange);
         if (rc == 0) {
             rc = site_find_change(&other->target, other->directory.path,
                                   exchange->snapshot, &changed, exchange->msg);
         }
-        if (rc == 0 && changed != NULL) {
+        if (rc == 0 && changed != nullptr) {
             errmsg_set(exchange->msg, "%s keeps changing at the source",
                        changed);
             rc = -EAGAIN;
@@ -176,13 +176,13 @@ static int hand_over(struct exchange *exchange)
     int rc = catch_up(exchange);
 
     if (rc == 0) {
-        rc = mirror_freeze(site, option(exchange->own, "force") != NULL,
+        rc = mirror_freeze(site, option(exchange->own, "force") != nullptr,
                            exchange->msg);
     }
     if (rc == 0) {
         rc = fetch_final(exchange);
     }
-    if (rc != 0 && exchange->other.existing == NULL &&
+    if (rc != 0 && exchange->other.existing == nullptr &&
         site_set_access(site, SITE_WRITABLE, &why) != 0) {
         (void)fprintf(stderr,
                       "gabion: warning: if the source is read-only, repeat the "
@@ -219,7 +219,8 @@ static int reverse(struct exchange *exchange)
     char identity[PATH_MAX];
 
     list_hosts(own->target.map, hosts);
-    (void)snprintf(identity, sizeof identity, "%s", given != NULL ? given : "");
+    (void)snprintf(identity, sizeof identity, "%s",
+                   given != nullptr ? given : "");
     gabion__mirror__init(&mirror);
     mirror.hosts = hosts;
     mirror.path = own->directory.path;
@@ -228,7 +229,7 @@ static int reverse(struct exchange *exchange)
     mirror.hold = own->existing->mirror->hold;
     mirror.bytes_per_s = own->existing->mirror->bytes_per_s;
     mirror.lock_cap = exchange->lock_cap;
-    mirror.allows_plaintext = option(own, "plaintext") != NULL;
+    mirror.allows_plaintext = option(own, "plaintext") != nullptr;
     mirror.max_age_s = own->existing->mirror->max_age_s;
     gabion__snapshot_schedule__init(&schedule);
     schedule.directory = exchange->other.directory.ino;
@@ -252,7 +253,7 @@ static int yield_locks(struct exchange *exchange)
         return rc;
     }
     point = mirror_plan_recovery_point(site->list, site->root);
-    if (point != NULL && (rc = site_connect(site, exchange->msg)) == 0) {
+    if (point != nullptr && (rc = site_connect(site, exchange->msg)) == 0) {
         const struct carry_yield yield = { .root = site->root,
                                            .snapshot = point->number,
                                            .now_ms = site->list->now_ms,
@@ -295,7 +296,7 @@ static int take_over(const struct exchange *exchange)
     struct mirror_ending ending = { .keeps_hold = true,
                                     .successor = &schedule };
 
-    if (source != NULL && !mirror_schedules_merge(own, source)) {
+    if (source != nullptr && !mirror_schedules_merge(own, source)) {
         (void)mirror_schedules_extend(own, source);
         (void)fprintf(
             stderr,
@@ -304,10 +305,11 @@ static int take_over(const struct exchange *exchange)
             snapshot_schedule_options(*source).text);
     }
     schedule = *own;
-    schedule.mirror = NULL;
+    schedule.mirror = nullptr;
     if (schedule.every_s == 0 && schedule.lock_s == 0) {
-        schedule.every_s =
-            source != NULL && source->every_s != 0 ? source->every_s : EVERY_S;
+        schedule.every_s = source != nullptr && source->every_s != 0
+                               ? source->every_s
+                               : EVERY_S;
     }
     return mirror_promote_end(exchange->own, &ending);
 }
@@ -352,7 +354,7 @@ static int run_steps(struct exchange *exchange)
 
         mirror_compare_sites(&(struct mirror_comparison){
             own->existing->mirror, &exchange->other.target, &own->target,
-            own->directory.path, warn, NULL });
+            own->directory.path, warn, nullptr });
     }
     return rc;
 }
@@ -382,20 +384,20 @@ static int switch_sites(struct mirror_work *work)
     int rc = 0;
 
     (void)signal(SIGPIPE, SIG_IGN);
-    if (work->existing != NULL) {
+    if (work->existing != nullptr) {
         rc = run_steps(&exchange);
     } else if (!has_switched(work)) {
         rc = mirror_work_refuse_missing(work);
     }
-    gabion__snapshot__free_unpacked(exchange.snapshot, NULL);
+    gabion__snapshot__free_unpacked(exchange.snapshot, nullptr);
     mirror_work_close(&exchange.other);
     if (rc == 0 && work->run->call->json) {
         json_print(json_pack("{s:o,s:b}", "path", json_text(path), "switched",
-                             work->existing != NULL),
+                             work->existing != nullptr),
                    stdout);
     } else if (rc == 0) {
         (void)printf("%s %s\n", path,
-                     work->existing == NULL
+                     work->existing == nullptr
                          ? "is writable at this site already"
                          : "is writable, has all changes of the other site, "
                            "and has a schedule\nthat site now mirrors it: run "

@@ -16,13 +16,14 @@ static void find_existing(struct mirror_work *work)
     char unused[PATH_MAX];
 
     work->existing = mirror_plan_find(list, work->directory.ino);
-    for (size_t i = 0; work->existing == NULL && i < list->n_schedule; i++) {
+    for (size_t i = 0; work->existing == nullptr && i < list->n_schedule; i++) {
         Gabion__SnapshotSchedule *schedule = list->schedule[i];
 
-        if (schedule->mirror != NULL &&
+        if (schedule->mirror != nullptr &&
             strcmp(schedule->path, work->directory.path) == 0 &&
             tree_path_of(work->target.cluster.rpc, work->target.map,
-                         schedule->directory, NULL, unused, NULL) == -ENOENT) {
+                         schedule->directory, nullptr, unused,
+                         nullptr) == -ENOENT) {
             work->existing = schedule;
         }
     }
@@ -62,7 +63,7 @@ int mirror_work_run(const struct command_run *run,
                                           run->call->identity,
                                           run->is_interrupted };
     struct mirror_work work = { .run = run };
-    int rc = operand != NULL
+    int rc = operand != nullptr
                  ? tree_path_find(run->cluster.rpc, run->cluster.map, operand,
                                   &work.directory, run->msg)
                  : 0;
@@ -95,7 +96,7 @@ void mirror_work_inherit(const struct mirror_work *work,
 {
     const Gabion__SnapshotSchedule *found = mirror_work_schedule(work);
     const Gabion__SnapshotSchedule old =
-        found != NULL ? *found : (Gabion__SnapshotSchedule){ .last = 0 };
+        found != nullptr ? *found : (Gabion__SnapshotSchedule){ .last = 0 };
 
     if (!mirror_work_has_retention(schedule)) {
         schedule->last = MAX(old.last, 12);
@@ -106,7 +107,7 @@ void mirror_work_inherit(const struct mirror_work *work,
     }
     schedule->every_s = old.every_s;
     schedule->lock_s = old.lock_s;
-    if (snapshot_schedule_check(schedule, NULL) != 0) {
+    if (snapshot_schedule_check(schedule, nullptr) != 0) {
         schedule->lock_s = 0; /* it would lock too many snapshots */
     }
 }
@@ -118,7 +119,8 @@ int mirror_work_check_overlap(const struct mirror_work *work)
     for (size_t i = 0; i < work->schedules->n_schedule; i++) {
         const Gabion__SnapshotSchedule *other = work->schedules->schedule[i];
 
-        if (other->mirror != NULL && other->directory != work->directory.ino &&
+        if (other->mirror != nullptr &&
+            other->directory != work->directory.ino &&
             (path_is_within(path, other->path) ||
              path_is_within(other->path, path))) {
             errmsg_set(work->run->msg,

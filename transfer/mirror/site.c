@@ -60,7 +60,7 @@ int site_open_source(struct site *site,
 
     *site = (struct site){ .is_source = true };
     site->address.identity =
-        mirror->identity[0] != '\0' ? mirror->identity : NULL;
+        mirror->identity[0] != '\0' ? mirror->identity : nullptr;
     site->address.is_interrupted = is_interrupted;
     rc = config_parse_addresses(mirror->hosts, &site->address.seeds,
                                 &site->address.n_seeds, &why);
@@ -77,7 +77,7 @@ int site_open_source(struct site *site,
     }
     if (rc != 0) {
         errmsg_set(msg, "cannot use the source%s: %s",
-                   rc == -EHOSTUNREACH && site->address.identity == NULL
+                   rc == -EHOSTUNREACH && site->address.identity == nullptr
                        ? " (TLS needs --source-identity)"
                        : "",
                    why.text);
@@ -102,7 +102,7 @@ void site_close(struct site *site)
 int site_list(struct site *site, struct errmsg *msg)
 {
     snapshot_list_free(site->list);
-    site->list = NULL;
+    site->list = nullptr;
     return snapshot_client_list(&site->cluster, false, &site->list, msg);
 }
 
@@ -132,7 +132,7 @@ int site_connect(struct site *site, struct errmsg *msg)
 void site_disconnect(struct site *site)
 {
     (void)fs_disconnect(site->client);
-    site->client = NULL;
+    site->client = nullptr;
 }
 
 int site_hold(const struct site *site,
@@ -161,7 +161,7 @@ int site_hold(const struct site *site,
                                   ? GABION__SNAPSHOT_ACTION__SNAPSHOT_HOLD
                                   : GABION__SNAPSHOT_ACTION__SNAPSHOT_RELEASE,
                     .id = snapshot->id, .name = hold),
-            NULL, msg);
+            nullptr, msg);
     }
     return rc;
 }
@@ -194,7 +194,7 @@ int site_set_access(const struct site *site,
                     struct errmsg *msg)
 {
     return CALL_CHANGE_CLIENT(TO_PLANNER(site->cluster.rpc, site->map, msg),
-                              NULL, .realm = ino_realm(site->root),
+                              nullptr, .realm = ino_realm(site->root),
                               .is_mirrored = access != SITE_WRITABLE,
                               .is_draining = access == SITE_DRAINING);
 }
@@ -209,7 +209,7 @@ int site_change_schedule(const struct site *site,
         &CHANGE_SNAPSHOT_REQUEST(.action = action,
                                  .directory = schedule->directory,
                                  .schedule = schedule),
-        NULL, msg);
+        nullptr, msg);
 }
 
 int site_find_change(struct site *site,
@@ -224,7 +224,7 @@ int site_find_change(struct site *site,
                                            .root = site->root,
                                            .path = path };
 
-    *ret_changed = NULL;
+    *ret_changed = nullptr;
     if (rc == 0) {
         rc = receive_find_change(&config, snapshot, ret_changed, msg);
     }
@@ -237,7 +237,7 @@ int site_has_lost(const struct site *site,
                   bool *ret_has)
 {
     int rc = bulk_get_xattr(bulk_meta(site->client), snapshot->number,
-                            site->root, RECEIVE_LOST_XATTR, NULL);
+                            site->root, RECEIVE_LOST_XATTR, nullptr);
 
     *ret_has = rc == 0 && snapshot->origin != 0;
     return rc == -ENODATA ? 0 : rc;

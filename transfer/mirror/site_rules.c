@@ -68,8 +68,8 @@ static int add_at(struct site_rules *rules,
 {
     const struct site *site = rules->site;
     char path[PATH_MAX];
-    int rc =
-        tree_path_of(site->cluster.rpc, site->map, directory, hint, path, NULL);
+    int rc = tree_path_of(site->cluster.rpc, site->map, directory, hint, path,
+                          nullptr);
 
     if (rc != 0) {
         return rc == -ENOENT ? 0 : rc;
@@ -82,7 +82,7 @@ static int add_at(struct site_rules *rules,
 /* The row of a mirror takes no snapshots, so it counts as no schedule. */
 static int read_catalog(struct site_rules *rules, struct errmsg *msg)
 {
-    Gabion__ListSnapshotsReply *list = NULL;
+    Gabion__ListSnapshotsReply *list = nullptr;
     int rc = snapshot_client_list(&rules->site->cluster, true, &list, msg);
 
     for (size_t i = 0; rc == 0 && i < list->n_schedule; i++) {
@@ -94,7 +94,7 @@ static int read_catalog(struct site_rules *rules, struct errmsg *msg)
                                         .value = options.text,
                                         .is_harmless = true };
 
-        if (schedule->mirror == NULL) {
+        if (schedule->mirror == nullptr) {
             rc = add_at(rules, schedule->directory, schedule->path, rule);
         }
     }
@@ -125,7 +125,7 @@ static int add_quota(struct site_rules *rules, const Gabion__Quota *quota)
         (void)snprintf(subject, sizeof subject, "%.*s", (int)quota->path.len,
                        quota->path.len > 0 ? (const char *)quota->path.data
                                            : "");
-        return add_at(rules, quota->id, subject[0] != '\0' ? subject : NULL,
+        return add_at(rules, quota->id, subject[0] != '\0' ? subject : nullptr,
                       rule);
     }
     (void)snprintf(subject, sizeof subject, "%s %" PRIu64,
@@ -140,13 +140,13 @@ static int read_quotas(struct site_rules *rules)
     struct usage_client client = { .rpc = rules->site->cluster.rpc,
                                    .map = rules->site->map,
                                    .timeout_ms = USAGE_TIMEOUT_MS };
-    Gabion__ListQuotasReply *list = NULL;
+    Gabion__ListQuotasReply *list = nullptr;
     int rc = usage_client_list_quotas(&client, false, &list);
 
     for (size_t i = 0; rc == 0 && i < list->n_quota; i++) {
         rc = add_quota(rules, list->quota[i]);
     }
-    gabion__list_quotas_reply__free_unpacked(list, NULL);
+    gabion__list_quotas_reply__free_unpacked(list, nullptr);
     return rc;
 }
 
@@ -154,7 +154,7 @@ static int read_trash_rules(struct site_rules *rules, struct errmsg *msg)
 {
     const struct tree_call call = { .rpc = rules->site->cluster.rpc,
                                     .map = rules->site->map };
-    struct trash_pages list = { NULL, 0 };
+    struct trash_pages list = { nullptr, 0 };
     struct trash_view view;
     int rc;
 
@@ -170,7 +170,7 @@ static int read_trash_rules(struct site_rules *rules, struct errmsg *msg)
 
             (void)snprintf(value, sizeof value, "--keep %s",
                            config_print_seconds(found->keep_s).text);
-            rc = found->is_set ? add_at(rules, found->ino, NULL, rule) : 0;
+            rc = found->is_set ? add_at(rules, found->ino, nullptr, rule) : 0;
         }
     }
     trash_pages_close(&list);
@@ -209,10 +209,10 @@ static int add_directory(struct site_rules *rules,
 {
     uint32_t coding = coding_of(rules, directory->policy);
     char *path = tree_name_path(name, rules->shown_path);
-    int rc = path != NULL ? 0 : -ENOMEM;
+    int rc = path != nullptr ? 0 : -ENOMEM;
 
     if (rc == 0 &&
-        (parent == NULL || coding != coding_of(rules, parent->policy))) {
+        (parent == nullptr || coding != coding_of(rules, parent->policy))) {
         char text[POLICY_TEXT_SIZE];
 
         policy_print_full(coding, text);
@@ -276,7 +276,7 @@ static int descend(struct site_rules *rules, struct level *level)
     size_t n = 0;
     int rc;
 
-    if (parents == NULL) {
+    if (parents == nullptr) {
         return -ENOMEM;
     }
     for (size_t i = 0; i < level->n; i++) {
@@ -314,15 +314,15 @@ static int read_directories(struct site_rules *rules)
     struct level level = { .tree = &tree };
     Gabion__Attr top;
     int rc = tree_init(&tree, bulk_meta(site->client),
-                       point != NULL ? point->number : 0, site->root);
+                       point != nullptr ? point->number : 0, site->root);
 
     rc = rc != 0 ? rc : bulk_get_attr(tree.meta, site->root, &top);
     rc = rc != 0 ? rc : ARRAY_GROW(&level.items, level.n);
     if (rc == 0) {
         level.items[level.n++] =
             (struct directory){ top.ino, top.parent, top.policy,
-                                point != NULL };
-        rc = add_directory(rules, level.items, NULL, NULL);
+                                point != nullptr };
+        rc = add_directory(rules, level.items, nullptr, nullptr);
     }
     while (rc == 0 && level.n > 0) {
         rc = descend(rules, &level);

@@ -33,7 +33,7 @@ static int close_receiver(struct receiver *receiver, int rc)
         errmsg_set(receiver->msg, "cannot receive into %s: %s", config->path,
                    rc == -ESTALE ? err_text(rc) : diff_error_text(rc));
     }
-    if (config->progress != NULL) {
+    if (config->progress != nullptr) {
         progress_clear(config->progress);
     }
     fs_whole_unlock(receiver->mutex);
@@ -70,7 +70,7 @@ static int take_over(struct receiver *receiver)
     if (!receive_is_exclusive(receiver)) {
         receiver->writer = bulk_writer(config->client);
     }
-    if (rc == 0 && config->admit != NULL) {
+    if (rc == 0 && config->admit != nullptr) {
         rc = config->admit(config, receiver->msg);
     }
     if (rc == 0) {
@@ -91,13 +91,13 @@ static int check_snapshots(struct receiver *receiver,
     const Gabion__Snapshot *same =
         receive_find_origin(receiver, header->origin);
 
-    if (same != NULL) {
+    if (same != nullptr) {
         errmsg_set(receiver->msg, "%s already has the snapshot %s",
                    config->path, same->name);
         return -EALREADY;
     }
     if (snapshot_list_find(receiver->list, config->root, header->name) !=
-        NULL) {
+        nullptr) {
         errmsg_set(receiver->msg,
                    "%s has a different snapshot with the name %s: delete it "
                    "first",
@@ -105,7 +105,7 @@ static int check_snapshots(struct receiver *receiver,
         return -EEXIST;
     }
     receiver->base = receive_find_origin(receiver, header->base_origin);
-    if (header->base_origin != 0 && receiver->base == NULL) {
+    if (header->base_origin != 0 && receiver->base == nullptr) {
         errmsg_set(receiver->msg,
                    "the stream is for another base: %s has not received the "
                    "snapshot %s@%s; send that first, or choose another --since",
@@ -121,10 +121,10 @@ static int check_unchanged(struct receiver *receiver, uint64_t base_origin)
     int rc = receive_compare(receiver, base_origin);
     struct errmsg why;
 
-    if (rc != 0 || receiver->foreign == NULL || config->is_forced) {
+    if (rc != 0 || receiver->foreign == nullptr || config->is_forced) {
         return rc;
     }
-    if (receiver->base != NULL) {
+    if (receiver->base != nullptr) {
         errmsg_set(&why, "has changed since the stream's base, the snapshot %s",
                    receiver->base->name);
     } else if (receiver->totals->token.origin != 0) {
@@ -201,8 +201,8 @@ static int resume(struct receiver *receiver, const struct stream_header *header)
         is_after(header->start, token.next)) {
         return -EUCLEAN;
     }
-    rc = receiver->foreign == NULL ? receive_find(receiver, STREAM_GOAL)
-                                   : -EUCLEAN;
+    rc = receiver->foreign == nullptr ? receive_find(receiver, STREAM_GOAL)
+                                      : -EUCLEAN;
     if (rc != -EUCLEAN) {
         return rc != 0 ? rc : store_with_tally(receiver, token);
     }
@@ -217,7 +217,7 @@ static int begin(struct receiver *receiver, const struct stream_header *header)
 {
     struct stream_token token = { .origin = header->origin,
                                   .base_origin = header->base_origin };
-    bool differs = receiver->foreign != NULL;
+    bool differs = receiver->foreign != nullptr;
     bool must_roll_back = differs || receiver->totals->token.origin != 0;
     int rc;
 
@@ -276,7 +276,7 @@ static int read_plan(struct receiver *receiver, struct records *records)
     const Gabion__Snapshot *base = receiver->base;
     int rc = stream_reader_plan(records->reader, &receiver->feed.plan);
 
-    if (rc == 0 && base != NULL && base->origin == 0 && base->has_locks) {
+    if (rc == 0 && base != nullptr && base->origin == 0 && base->has_locks) {
         rc = stream_reader_next(records->reader, &records->first);
         records->has_first = rc == 0;
         receiver->yields_locks =
@@ -296,7 +296,7 @@ int receive_stream(const struct receive_config *config,
     struct records records = { .reader = reader };
     int rc = take_over(&receiver);
 
-    if (config->name != NULL) {
+    if (config->name != nullptr) {
         (void)snprintf(named.name, sizeof named.name, "%s", config->name);
     }
     receiver.name = header->name;
@@ -323,7 +323,7 @@ int receive_stream(const struct receive_config *config,
     if (rc == 0 && (rc = resume(&receiver, header)) == -EUCLEAN) {
         rc = begin(&receiver, header);
         if (rc == 0 && header->base_origin == 0) {
-            rc = receive_mark_attributes(&receiver, NULL);
+            rc = receive_mark_attributes(&receiver, nullptr);
         }
     }
     if (rc == 0) {
@@ -377,18 +377,19 @@ static int discard(struct receiver *receiver)
 {
     const struct receive_config *config = receiver->config;
     const Gabion__Snapshot *fallback =
-        config->find_fallback != NULL
+        config->find_fallback != nullptr
             ? config->find_fallback(receiver->list, config->root)
-            : NULL;
+            : nullptr;
     const struct stream_token token = {
         .origin = receiver->totals->token.origin,
-        .base_origin = fallback != NULL ? send_origin(fallback, config->root)
-                                        : receiver->totals->token.base_origin,
+        .base_origin = fallback != nullptr
+                           ? send_origin(fallback, config->root)
+                           : receiver->totals->token.base_origin,
     };
     int rc;
 
     receiver->base = receive_find_origin(receiver, token.base_origin);
-    if (token.base_origin != 0 && receiver->base == NULL) {
+    if (token.base_origin != 0 && receiver->base == nullptr) {
         errmsg_set(receiver->msg,
                    "the base of the unfinished transfer has been deleted: use "
                    "gabion snapshot rollback with another snapshot of %s",
@@ -396,7 +397,7 @@ static int discard(struct receiver *receiver)
         return -ENOENT;
     }
     rc = receive_compare(receiver, receiver->totals->token.base_origin);
-    if (rc == 0 && receiver->foreign != NULL) {
+    if (rc == 0 && receiver->foreign != nullptr) {
         rc = receive_keep_state(receiver);
     }
     if (rc == 0) {

@@ -50,7 +50,7 @@ static bool has_root_lost_name(const struct diff *diff)
     for (size_t i = 0; i < diff->n_names; i++) {
         const struct tree_name *name = diff->names[i].in[DIFF_GOAL];
 
-        if (name != NULL && name->parent == diff->trees[DIFF_GOAL].root) {
+        if (name != nullptr && name->parent == diff->trees[DIFF_GOAL].root) {
             return true;
         }
     }
@@ -61,7 +61,7 @@ static bool has_root_lost_name(const struct diff *diff)
 static int select_inodes(struct audit *audit, const struct diff *diff)
 {
     audit->inos = calloc(diff->inodes.n_entries + 1, sizeof *audit->inos);
-    if (audit->inos == NULL) {
+    if (audit->inos == nullptr) {
         return -ENOMEM;
     }
     HASH_TABLE_FOR_EACH (link, &diff->inodes) {
@@ -116,12 +116,12 @@ static bool has_planned_names(const struct diff *diff,
     int64_t surplus = 0;
 
     for (size_t i = 0; i < diff->n_names; i++) {
-        surplus += (diff->names[i].in[DIFF_SOURCE] != NULL) -
-                   (diff->names[i].in[DIFF_GOAL] != NULL);
+        surplus += (diff->names[i].in[DIFF_SOURCE] != nullptr) -
+                   (diff->names[i].in[DIFF_GOAL] != nullptr);
     }
     for (size_t i = 0; i < plan->n_names; i++) {
-        surplus -= (plan->names[i].text[STREAM_GOAL] != NULL) -
-                   (plan->names[i].text[STREAM_BASE] != NULL);
+        surplus -= (plan->names[i].text[STREAM_GOAL] != nullptr) -
+                   (plan->names[i].text[STREAM_BASE] != nullptr);
     }
     return surplus == 0;
 }
@@ -133,13 +133,13 @@ int receive_note_foreign(struct receiver *receiver,
 {
     const struct tree_node *node = tree_find(&diff->trees[DIFF_SOURCE], ino);
 
-    if (node == NULL) {
+    if (node == nullptr) {
         node = tree_find(&diff->trees[DIFF_GOAL], ino);
     }
     free(receiver->foreign);
-    receiver->foreign = tree_name_path(node != NULL ? node->names : NULL,
+    receiver->foreign = tree_name_path(node != nullptr ? node->names : nullptr,
                                        receiver->config->path);
-    return receiver->foreign != NULL ? 0 : -ENOMEM;
+    return receiver->foreign != nullptr ? 0 : -ENOMEM;
 }
 
 int receive_audit(struct receiver *receiver,
@@ -162,7 +162,7 @@ int receive_audit(struct receiver *receiver,
         rc = parallel_for_chunks(PARALLEL_THREADS, audit.n_inos, check_stamps,
                                  &audit);
     }
-    if (rc == 0 && plan != NULL && !has_planned_names(diff, plan)) {
+    if (rc == 0 && plan != nullptr && !has_planned_names(diff, plan)) {
         rc = -ENOTEMPTY;
     }
     free(audit.inos);

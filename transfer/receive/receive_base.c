@@ -46,7 +46,7 @@ int receive_create_snapshot(const struct receiver *receiver,
     request->path = path;
     request->is_undo = request->origin == 0;
     rc = change(receiver, request, ret_snapshot);
-    request->path = NULL;
+    request->path = nullptr;
     return rc;
 }
 
@@ -58,7 +58,7 @@ static int delete_snapshot(const struct receiver *receiver,
         &CHANGE_SNAPSHOT_REQUEST(.action =
                                      GABION__SNAPSHOT_ACTION__SNAPSHOT_DELETE,
                                  .id = snapshot->id, .name = snapshot->name),
-        NULL);
+        nullptr);
 }
 
 /* The name has a random end: the request of a killed receiver may yet arrive.
@@ -90,9 +90,9 @@ static int keep_state(const struct receiver *receiver)
         name = snapshot_time_name(KEPT_NAME, time_ms);
         time_ms += 1000;
     } while (snapshot_list_find(receiver->list, receiver->config->root,
-                                name.text) != NULL);
+                                name.text) != nullptr);
     rc = receive_create_snapshot(
-        receiver, &CHANGE_SNAPSHOT_REQUEST(.name = name.text), NULL);
+        receiver, &CHANGE_SNAPSHOT_REQUEST(.name = name.text), nullptr);
     if (rc == 0) {
         (void)snprintf(receiver->totals->previous,
                        sizeof receiver->totals->previous, "%s", name.text);
@@ -110,7 +110,7 @@ static int diff_to_base(const struct receiver *receiver,
         [DIFF_SOURCE] = { present->number, config->root, S_IFDIR },
     };
 
-    if (receiver->base != NULL) {
+    if (receiver->base != nullptr) {
         roots[DIFF_GOAL] =
             (struct diff_root){ receiver->base->number, config->root, S_IFDIR };
     }
@@ -143,11 +143,11 @@ static int end_comparison(const struct receiver *receiver,
                           struct comparison *comparison,
                           int rc)
 {
-    int delete_rc = comparison->present != NULL
+    int delete_rc = comparison->present != nullptr
                         ? delete_snapshot(receiver, comparison->present)
                         : 0;
 
-    gabion__snapshot__free_unpacked(comparison->present, NULL);
+    gabion__snapshot__free_unpacked(comparison->present, nullptr);
     diff_close(&comparison->diff);
     return rc != 0 ? rc : delete_rc;
 }
@@ -160,7 +160,7 @@ static int compare_with_nothing(struct receiver *receiver)
 
     if (rc == 0 && root.size > 0) {
         receiver->foreign = strdup(config->path);
-        rc = receiver->foreign != NULL ? 0 : -ENOMEM;
+        rc = receiver->foreign != nullptr ? 0 : -ENOMEM;
     }
     return rc;
 }
@@ -170,11 +170,11 @@ static const Gabion__Snapshot *find_fallback(const struct receiver *receiver)
 {
     const struct receive_config *config = receiver->config;
     const Gabion__Snapshot *fallback =
-        config->find_fallback != NULL
+        config->find_fallback != nullptr
             ? config->find_fallback(receiver->list, config->root)
-            : NULL;
+            : nullptr;
 
-    return fallback != receiver->base ? fallback : NULL;
+    return fallback != receiver->base ? fallback : nullptr;
 }
 
 /* The snapshot with the state from before the transfer, or NULL. */
@@ -209,7 +209,7 @@ static int excuse_kept(struct receiver *receiver,
     struct diff diff = { 0 };
     int rc;
 
-    if (receiver->foreign == NULL || token->origin == 0) {
+    if (receiver->foreign == nullptr || token->origin == 0) {
         return 0;
     }
     rc = snapshot_client_list(receiver->config->cluster, false, &since.list,
@@ -219,11 +219,11 @@ static int excuse_kept(struct receiver *receiver,
     }
     receiver->msg->text[0] = '\0';
     since.base = find_kept(receiver, since.list, present);
-    if (since.base != NULL &&
+    if (since.base != nullptr &&
         (rc = diff_to_base(&since, present, &diff)) == 0) {
         free(receiver->foreign);
-        receiver->foreign = NULL;
-        rc = receive_audit(receiver, &diff, token->base_origin, NULL);
+        receiver->foreign = nullptr;
+        rc = receive_audit(receiver, &diff, token->base_origin, nullptr);
     }
     snapshot_list_free(since.list);
     diff_close(&diff);
@@ -235,17 +235,17 @@ int receive_compare(struct receiver *receiver, uint64_t base_origin)
     struct comparison comparison = { 0 };
     int rc;
 
-    if (receiver->base == NULL && receiver->totals->token.origin == 0) {
+    if (receiver->base == nullptr && receiver->totals->token.origin == 0) {
         rc = compare_with_nothing(receiver);
         /* The tally needs the locked files that a forced transfer leaves. */
-        if (rc != 0 || receiver->foreign == NULL || receiver->writer == 0 ||
+        if (rc != 0 || receiver->foreign == nullptr || receiver->writer == 0 ||
             !receiver->config->is_forced) {
             return rc;
         }
     }
     rc = begin_comparison(receiver, &comparison);
     if (rc == 0) {
-        rc = receive_audit(receiver, &comparison.diff, base_origin, NULL);
+        rc = receive_audit(receiver, &comparison.diff, base_origin, nullptr);
     }
     if (rc == 0) {
         rc = excuse_kept(receiver, comparison.present);
@@ -283,14 +283,14 @@ int receive_keep_state(const struct receiver *receiver)
 {
     const struct receive_config *config = receiver->config;
     const Gabion__Snapshot *fallback = find_fallback(receiver);
-    char *changed = NULL;
+    char *changed = nullptr;
     int rc;
 
-    if (fallback == NULL) {
+    if (fallback == nullptr) {
         return keep_state(receiver);
     }
     rc = receive_find_change(config, fallback, &changed, receiver->msg);
-    if (rc == 0 && changed != NULL) {
+    if (rc == 0 && changed != nullptr) {
         rc = keep_state(receiver);
     }
     free(changed);
@@ -308,17 +308,17 @@ int receive_confirm(struct receiver *receiver, const Gabion__Snapshot *snapshot)
         rc = receive_has_locks(receiver, &has_locks);
     }
     free(receiver->foreign);
-    receiver->foreign = NULL;
+    receiver->foreign = nullptr;
     if (rc == 0) {
         rc = receive_audit(receiver, &diff, receiver->totals->token.base_origin,
-                           has_locks ? NULL : receiver->feed.plan);
+                           has_locks ? nullptr : receiver->feed.plan);
     }
     if (rc == 0 && has_locks) {
         rc = excuse_kept(receiver, snapshot);
     }
     rc = rc != 0 ? rc : receive_tally_check(receiver, &diff);
     diff_close(&diff);
-    if (rc == 0 && receiver->foreign != NULL) {
+    if (rc == 0 && receiver->foreign != nullptr) {
         errmsg_set(receiver->msg,
                    "another client has changed %s during the transfer: stop "
                    "it, and repeat the transfer with --force",
@@ -351,7 +351,7 @@ int receive_apply_diff(const struct receiver *receiver,
     int rc = receive_has_locks(receiver, &config.has_leftovers);
 
     config.has_leftovers |= receiver->totals->n_leftovers > 0;
-    config.is_refilled = plan == NULL && receiver->feed.plan != NULL;
+    config.is_refilled = plan == nullptr && receiver->feed.plan != nullptr;
     (void)snprintf(temporary, sizeof temporary,
                    TEMPORARY_OF_RECEIVE "%016" PRIx64, random_id());
     if (rc == 0) {
@@ -361,7 +361,7 @@ int receive_apply_diff(const struct receiver *receiver,
         rc = apply_diff(&config, &totals);
     }
     receiver->totals->n_leftovers += totals.n_leftovers;
-    return rc == 0 && plan != NULL ? receive_store_leftovers(receiver) : rc;
+    return rc == 0 && plan != nullptr ? receive_store_leftovers(receiver) : rc;
 }
 
 int receive_yield_locks(const struct receiver *receiver)
@@ -370,7 +370,7 @@ int receive_yield_locks(const struct receiver *receiver)
     bool has_locks = false;
     int rc = receive_has_locks(receiver, &has_locks);
 
-    assert(receiver->base != NULL);
+    assert(receiver->base != nullptr);
     if (has_locks && (rc = begin_comparison(receiver, &comparison)) == 0) {
         const struct carry_yield yield = {
             .root = receiver->config->root,
@@ -394,7 +394,7 @@ int receive_roll_back(const struct receiver *receiver)
         rc = receive_keep_volumes(receiver, &comparison.diff);
     }
     if (rc == 0) {
-        rc = receive_apply_diff(receiver, &comparison.diff, NULL);
+        rc = receive_apply_diff(receiver, &comparison.diff, nullptr);
     }
     return end_comparison(receiver, &comparison, rc);
 }

@@ -45,7 +45,7 @@ static int sync_data(struct finishing *finishing)
     for (size_t i = 0; rc == 0 && i < batch->n_entries; i++) {
         const struct receive_entry *entry = &batch->entries[i];
 
-        if (entry->file != NULL && (rc = bulk_file_sync(entry->file)) != 0) {
+        if (entry->file != nullptr && (rc = bulk_file_sync(entry->file)) != 0) {
             rc = fail(finishing, &entry->node, rc);
         }
     }
@@ -99,13 +99,13 @@ static int apply_properties(void *context, size_t first, size_t n)
         const struct receive_entry *entry = &entries[i];
         const struct properties_target target = {
             .ino = receiver->inodes[entry->node].ino,
-            .live = entry->must_inspect ? live.infos[n_used++] : NULL,
+            .live = entry->must_inspect ? live.infos[n_used++] : nullptr,
             .is_new = receiver->feed.plan->nodes[entry->node].is_new,
             .keeps_token = entry->node == 0,
         };
 
         queue.subject = &entry->node;
-        if (target.live != NULL && target.live->error != 0) {
+        if (target.live != nullptr && target.live->error != 0) {
             rc = fail(finishing, &entry->node, -target.live->error);
         } else if (entry->is_pending) {
             rc = receive_properties(receiver, &queue, entry, target);

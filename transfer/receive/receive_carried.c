@@ -17,7 +17,7 @@
 
 static bool is_whole_stream(const struct receiver *receiver)
 {
-    return receiver->list != NULL;
+    return receiver->list != nullptr;
 }
 
 static int apply_users(const struct receive_config *config,
@@ -26,7 +26,7 @@ static int apply_users(const struct receive_config *config,
                        struct errmsg *msg)
 {
     int rc = carry_identities_apply(
-        call, config->users != NULL ? config->users : carried,
+        call, config->users != nullptr ? config->users : carried,
         config->is_intermediate ? CARRY_IS_QUIET : 0, msg);
 
     return rc != 0 ? rc : carry_users_apply(call, carried, config->users, msg);
@@ -49,7 +49,7 @@ int receive_root_carried(const struct receiver *receiver,
     }
     carried = arena_unpack(&arena, &gabion__carried__descriptor,
                            root->carried.data, root->carried.len);
-    rc = carried != NULL && carried->is_of_root
+    rc = carried != nullptr && carried->is_of_root
              ? carry_rules_apply(&tree, carried)
              : -EBADMSG;
     call.map = fs_whole_map(config->client);
@@ -74,12 +74,12 @@ bool receive_sender_has_locks(const struct stream_record *first)
 {
     Gabion__Carried *carried =
         first->kind == STREAM_INODE && first->node == 0
-            ? gabion__carried__unpack(NULL, first->inode.carried.len,
+            ? gabion__carried__unpack(nullptr, first->inode.carried.len,
                                       first->inode.carried.data)
-            : NULL;
-    bool has_locks = carried != NULL && carried->has_locks_of_base;
+            : nullptr;
+    bool has_locks = carried != nullptr && carried->has_locks_of_base;
 
-    gabion__carried__free_unpacked(carried, NULL);
+    gabion__carried__free_unpacked(carried, nullptr);
     return has_locks;
 }
 
@@ -87,13 +87,13 @@ int receive_make_way(const struct receiver *receiver,
                      const struct diff *diff,
                      const struct stream_plan *plan)
 {
-    bool is_needed = plan == NULL;
+    bool is_needed = plan == nullptr;
 
     for (size_t i = 0; !is_needed && i < plan->n_nodes; i++) {
         is_needed = receiver->inodes[i].is_retained;
     }
     return is_needed ? carry_locks_make_way(receiver->config->client, diff,
-                                            plan == NULL &&
+                                            plan == nullptr &&
                                                 receiver->config->keeps_locks)
                      : 0;
 }
@@ -107,7 +107,7 @@ static uint64_t find_anchor(const struct receiver *receiver,
         &receiver->feed.plan->names[file->first_name];
 
     for (size_t i = 0; i < file->n_names; i++) {
-        if (names[i].text[STREAM_GOAL] != NULL &&
+        if (names[i].text[STREAM_GOAL] != nullptr &&
             names[i].parent[STREAM_GOAL] + 1 == anchor) {
             return receiver->inodes[anchor - 1].ino;
         }
@@ -131,8 +131,8 @@ static int read_lock(const struct receiver *receiver,
         receiver->config->lock_cap == RECEIVE_NO_LOCKS) {
         return -ENODATA;
     }
-    carried = gabion__carried__unpack(NULL, bytes.len, bytes.data);
-    if (carried != NULL && carried->lock != NULL) {
+    carried = gabion__carried__unpack(nullptr, bytes.len, bytes.data);
+    if (carried != nullptr && carried->lock != nullptr) {
         gabion__retention__init(ret_lock);
         ret_lock->mode = carried->lock->mode;
         ret_lock->until_ms = MIN(
@@ -143,7 +143,7 @@ static int read_lock(const struct receiver *receiver,
         ret_lock->is_copy = carried->lock->is_copy;
         rc = 0;
     }
-    gabion__carried__free_unpacked(carried, NULL);
+    gabion__carried__free_unpacked(carried, nullptr);
     return rc;
 }
 
@@ -153,7 +153,7 @@ static int put_lock(const struct receiver *receiver,
                     const Gabion__InodeInfo *live)
 {
     Gabion__Retention lock;
-    int rc = live != NULL && S_ISREG(live->attr->mode)
+    int rc = live != nullptr && S_ISREG(live->attr->mode)
                  ? read_lock(receiver, entry, &lock)
                  : -ENODATA;
 
@@ -217,13 +217,13 @@ int receive_properties(const struct receiver *receiver,
     const Gabion__InodeInfo *live = target.live;
     int rc = 0;
 
-    if (live != NULL && carry_locks_is_copy(live) &&
+    if (live != nullptr && carry_locks_is_copy(live) &&
         (live->attr->has_xattrs || wanted->n_xattrs > 0)) {
         rc = op_queue_finish(queue, 0);
         rc = rc != 0 ? rc : carry_locks_lift(queue, target.ino);
         live->attr->is_retained = false;
     }
-    target.manages_retention = live != NULL && S_ISDIR(live->attr->mode);
+    target.manages_retention = live != nullptr && S_ISDIR(live->attr->mode);
     if (rc == 0 && (!entry->is_refused || target.is_new)) {
         rc = properties_apply(queue, &target, wanted);
     }
@@ -260,14 +260,14 @@ static int pin_file(struct pinning *work, const struct stream_node *file)
     const struct stream_plan *plan = work->receiver->feed.plan;
     int rc = 0;
 
-    if (work->is_pinned == NULL &&
-        (work->is_pinned = calloc(plan->n_nodes, sizeof(bool))) == NULL) {
+    if (work->is_pinned == nullptr &&
+        (work->is_pinned = calloc(plan->n_nodes, sizeof(bool))) == nullptr) {
         return -ENOMEM;
     }
     for (size_t i = 0; i < file->n_names; i++) {
         const struct stream_name *name = &plan->names[file->first_name + i];
         uint32_t node =
-            name->text[STREAM_GOAL] != NULL ? name->parent[STREAM_GOAL] : 0;
+            name->text[STREAM_GOAL] != nullptr ? name->parent[STREAM_GOAL] : 0;
 
         while (rc == 0 && node != 0 && !work->is_pinned[node]) {
             work->is_pinned[node] = true;
@@ -298,7 +298,7 @@ int receive_pin(const struct receiver *receiver,
             rc = pin_file(&work, &receiver->feed.plan->nodes[entry->node]);
         }
     }
-    if (rc == 0 && work.is_pinned != NULL) {
+    if (rc == 0 && work.is_pinned != nullptr) {
         rc = pin_root(&work.queue, receiver->config->root);
     }
     free(work.is_pinned);

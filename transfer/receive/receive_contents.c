@@ -96,7 +96,7 @@ static int hand_over(struct writing *writing)
     struct finisher *finisher = &writing->finisher;
     int rc = await_finisher(writing);
 
-    if (rc == 0 && writing->current.file != NULL) {
+    if (rc == 0 && writing->current.file != nullptr) {
         rc = add_unfinished(writing);
     }
     if (rc != 0) {
@@ -189,7 +189,7 @@ static bool defer_attr(struct file *file, const struct stream_inode *wanted)
         .birth_ns = wanted->birth_ns,
     };
 
-    return file != NULL && bulk_file_defer_attr(file, &set);
+    return file != nullptr && bulk_file_defer_attr(file, &set);
 }
 
 /* Whether the entry needs an op for its flags of chattr(1). */
@@ -324,7 +324,7 @@ static int put_range(struct writing *writing,
     }
     live->size = MAX(live->size, end);
     writing->data_size += record->length;
-    rc = writing->current.file == NULL ? open_file(writing) : 0;
+    rc = writing->current.file == nullptr ? open_file(writing) : 0;
     return rc != 0 ? rc
                    : bulk_file_write(writing->current.file, record->offset,
                                      record->data, record->length);
@@ -352,7 +352,7 @@ static int lose_node(struct writing *writing, uint32_t node)
     const struct stream_plan *plan = receiver->feed.plan;
     bool is_regular = is_file(writing, node);
 
-    if (receiver->name != NULL &&
+    if (receiver->name != nullptr &&
         (!is_regular || receiver->config->is_intermediate)) {
         receive_report_lost(receiver,
                             stream_plan_path(plan, node, STREAM_GOAL).text,

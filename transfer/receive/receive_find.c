@@ -30,7 +30,7 @@ DEFINE_ORDER(by_key, struct item, item, item->key, item->node);
 
 static int read_has_acl(struct meta_client *meta, struct receive_inode *inode)
 {
-    int rc = bulk_get_xattr(meta, 0, inode->ino, ACL_XATTR_DEFAULT, NULL);
+    int rc = bulk_get_xattr(meta, 0, inode->ino, ACL_XATTR_DEFAULT, nullptr);
 
     inode->has_acl = rc == 0;
     return rc == -ENODATA ? 0 : rc;
@@ -91,9 +91,9 @@ static int complete(struct meta_client *meta, struct inspection *inspection)
 
         if (info->error == 0 && inspect_is_partial(info)) {
             inspection->inos[i] = info->attr->ino;
-            inspection->names[i] = NULL;
-            inspection->infos[i] = NULL;
-            gabion__inode_info__free_unpacked(info, NULL);
+            inspection->names[i] = nullptr;
+            inspection->infos[i] = nullptr;
+            gabion__inode_info__free_unpacked(info, nullptr);
         }
     }
     return inspect_all(meta, inspection);
@@ -113,7 +113,7 @@ static int find_chunk(void *context, size_t first, size_t n)
             stream_plan_name(receiver->feed.plan, items[i].node, search->side);
 
         inspection.inos[i] = receiver->config->root;
-        if (name != NULL) {
+        if (name != nullptr) {
             inspection.inos[i] =
                 receiver->inodes[name->parent[search->side]].ino;
             inspection.names[i] = name->text[search->side];
@@ -140,7 +140,7 @@ static int find_levels(struct search *search)
     for (uint32_t i = 0; i < plan->n_nodes; i++) {
         const struct stream_node *node = &plan->nodes[i];
 
-        if (i == 0 || stream_plan_name(plan, i, search->side) != NULL) {
+        if (i == 0 || stream_plan_name(plan, i, search->side) != nullptr) {
             search->items[search->n_items++] = (struct item){
                 S_ISDIR(node->type) ? node->depth[search->side] : UINT64_MAX, i
             };
@@ -186,8 +186,9 @@ int receive_find(struct receiver *receiver, enum stream_side side)
 
     free(receiver->inodes);
     receiver->inodes = calloc(plan->n_nodes, sizeof *receiver->inodes);
-    rc = search.items != NULL && receiver->inodes != NULL ? find_levels(&search)
-                                                          : -ENOMEM;
+    rc = search.items != nullptr && receiver->inodes != nullptr
+             ? find_levels(&search)
+             : -ENOMEM;
     if (rc == 0) {
         rc = check_distinct(&search);
     }

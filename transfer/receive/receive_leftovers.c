@@ -28,7 +28,7 @@ static int read_count(struct client *client,
         memcpy(text, value.data, value.len);
     }
     free(value.data);
-    *ret_n = strtoll(text, NULL, 10);
+    *ret_n = strtoll(text, nullptr, 10);
     return rc == -ENODATA ? 0 : rc;
 }
 
@@ -37,7 +37,7 @@ int receive_count_leftovers(struct client *client,
                             int64_t *ret_n)
 {
     *ret_n = 0;
-    return snapshot != NULL && snapshot->origin != 0
+    return snapshot != nullptr && snapshot->origin != 0
                ? read_count(client, snapshot->number, snapshot->directory,
                             ret_n)
                : 0;

@@ -51,7 +51,7 @@ static int check_name(void *context, size_t index)
         if (rc == 0) {
             lost->paths[lost->n_paths] =
                 tree_name_path(name->in[DIFF_GOAL], "");
-            rc = lost->paths[lost->n_paths++] != NULL ? 0 : -ENOMEM;
+            rc = lost->paths[lost->n_paths++] != nullptr ? 0 : -ENOMEM;
         }
         (void)pthread_mutex_unlock(&search->lock);
     }
@@ -62,8 +62,8 @@ int receive_lost_is_marked(struct meta_client *meta,
                            struct diff_root root,
                            bool *ret_is_marked)
 {
-    int rc =
-        bulk_get_xattr(meta, root.snapshot, root.ino, RECEIVE_LOST_XATTR, NULL);
+    int rc = bulk_get_xattr(meta, root.snapshot, root.ino, RECEIVE_LOST_XATTR,
+                            nullptr);
 
     *ret_is_marked = rc == 0;
     return rc == -ENODATA ? 0 : rc;
@@ -80,7 +80,7 @@ int receive_lost_find(struct meta_client *meta,
     if (rc != 0 || (!lost->is_marked && !lost->is_suspected)) {
         return rc;
     }
-    rc = diff_init(&search.listing, meta, roots, NULL);
+    rc = diff_init(&search.listing, meta, roots, nullptr);
     if (rc == 0) {
         rc = parallel_for(search.listing.n_names, check_name, &search);
     }
@@ -105,14 +105,14 @@ int receive_lost_resolve(const struct receive_lost *lost,
 {
     *ret_n = 0;
     *ret_inos = calloc(lost->n_paths + 1, sizeof **ret_inos);
-    if (*ret_inos == NULL) {
+    if (*ret_inos == nullptr) {
         return -ENOMEM;
     }
     for (size_t i = 0; i < lost->n_paths; i++) {
         struct snapshot_inode found = { root.snapshot, { .ino = root.ino } };
         int rc = 0;
 
-        for (const char *slash = lost->paths[i]; rc == 0 && slash != NULL;
+        for (const char *slash = lost->paths[i]; rc == 0 && slash != nullptr;
              slash = strchr(slash + 1, '/')) {
             rc = snapshot_find_child(
                 meta, wire_bytes(slash + 1, strcspn(slash + 1, "/")), &found);
@@ -135,12 +135,12 @@ int receive_lost_attributes(struct meta_client *meta,
     size_t length = strlen(goal);
     int rc = bulk_get_xattr(meta, 0, root, ATTRIBUTES_XATTR, &value);
 
-    *ret_path = NULL;
+    *ret_path = nullptr;
     if (rc == 0 && value.len > length && value.data[length] == '/' &&
         memcmp(value.data, goal, length) == 0) {
         *ret_path = strndup((const char *)value.data + length + 1,
                             value.len - length - 1);
-        rc = *ret_path != NULL ? 0 : -ENOMEM;
+        rc = *ret_path != nullptr ? 0 : -ENOMEM;
     }
     free(value.data);
     return rc == -ENODATA ? 0 : rc;
@@ -154,19 +154,19 @@ int receive_mark_attributes(const struct receiver *receiver, const char *path)
     struct stream_xattr xattr = { .name = wire_text(ATTRIBUTES_XATTR) };
     struct op_queue queue = { .client = config->client };
     char value[PATH_MAX];
-    char *known = NULL;
+    char *known = nullptr;
     int rc;
 
-    if (config->goal == NULL) {
+    if (config->goal == nullptr) {
         return 0;
     }
     rc = receive_lost_attributes(bulk_meta(config->client), config->root,
                                  config->goal, &known);
-    if (rc == 0 && path != NULL && known == NULL) {
+    if (rc == 0 && path != nullptr && known == nullptr) {
         (void)snprintf(value, sizeof value, "%s/%s", config->goal, path);
         xattr.value = wire_text(value);
         rc = bulk_set_xattr(&queue, config->root, xattr.name, xattr.value);
-    } else if (path == NULL && known != NULL) {
+    } else if (path == nullptr && known != nullptr) {
         rc = bulk_remove_xattr(&queue, config->root, xattr.name);
     }
     free(known);
@@ -194,7 +194,7 @@ void receive_report_lost(const struct receiver *receiver,
     struct errmsg tree;
 
     errmsg_set(&tree, "%s@%s", receiver->config->path, receiver->name);
-    if (receiver->config->progress != NULL) {
+    if (receiver->config->progress != nullptr) {
         progress_clear(receiver->config->progress);
     }
     flockfile(stderr);
@@ -235,7 +235,7 @@ static bool brings_placeholder(const struct stream_plan *plan)
     for (size_t i = 0; i < plan->n_nodes; i++) {
         const char *target = plan->nodes[i].target;
 
-        if (target != NULL && strcmp(target, RECEIVE_LOST_TARGET) == 0) {
+        if (target != nullptr && strcmp(target, RECEIVE_LOST_TARGET) == 0) {
             return true;
         }
     }
@@ -249,8 +249,8 @@ int receive_review_lost(const struct receiver *receiver)
     struct receive_lost lost = { 0 };
     int rc = brings_placeholder(receiver->feed.plan)
                  ? receive_mark_lost(receiver, true)
-             : receiver->base != NULL ? inherit_marker(receiver)
-                                      : 0;
+             : receiver->base != nullptr ? inherit_marker(receiver)
+                                         : 0;
 
     if (rc == 0 && !config->is_intermediate) {
         rc = receive_lost_find(bulk_meta(config->client), live, &lost);

@@ -63,13 +63,13 @@ static int add_name(const struct receiver *receiver,
             diff_get_inode(diff, number_of(receiver, node), described->type),
         .is_replaced = from->is_replaced,
     };
-    int rc = name.inode != NULL ? 0 : -ENOMEM;
+    int rc = name.inode != nullptr ? 0 : -ENOMEM;
 
     for (enum diff_side side = 0; rc == 0 && side < DIFF_SIDES; side++) {
         struct tree_node *parent;
         struct tree_node *child;
 
-        if (from->text[side] != NULL &&
+        if (from->text[side] != nullptr &&
             (rc = want(receiver, diff, side, from->parent[side], &parent)) ==
                 0 &&
             (rc = want(receiver, diff, side, node, &child)) == 0) {
@@ -90,7 +90,7 @@ static int make_diff(const struct receiver *receiver, struct diff *diff)
     int rc = 0;
 
     diff->names = calloc(plan->n_names + 1, sizeof *diff->names);
-    if (diff->names == NULL) {
+    if (diff->names == nullptr) {
         return -ENOMEM;
     }
     for (enum diff_side side = 0; rc == 0 && side < DIFF_SIDES; side++) {
@@ -183,7 +183,8 @@ int receive_encrypt(struct receiver *receiver,
 static bool is_in_encrypted(const struct receiver *receiver,
                             const struct stream_name *name)
 {
-    for (bool counts = true; name != NULL && name->text[STREAM_GOAL] != NULL;
+    for (bool counts = true;
+         name != nullptr && name->text[STREAM_GOAL] != nullptr;
          counts = false) {
         size_t parent = name->parent[STREAM_GOAL];
 
@@ -239,7 +240,7 @@ static int encrypt_nodes(struct receiver *receiver)
     size_t n = 0;
     int rc;
 
-    if (work.nodes == NULL) {
+    if (work.nodes == nullptr) {
         return -ENOMEM;
     }
     for (size_t i = 0; i < n_nodes; i++) {

@@ -36,7 +36,7 @@ static int add_name(struct replacement *work, struct fs_name name)
                                                .flags = BULK_IS_OPEN,
                                                .properties = work->properties };
 
-        work->properties = NULL;
+        work->properties = nullptr;
         return bulk_publish(&work->queue, &body);
     }
     return work->ino != 0 ? bulk_link(&work->queue, work->ino, name)
@@ -76,15 +76,15 @@ static int replace_listed(struct replacement *work, uint64_t old)
     struct diff *listing = &work->receiver->listing;
     struct tree *tree = &listing->trees[DIFF_GOAL];
     int rc =
-        tree->root == NULL
-            ? diff_init(listing, bulk_meta(work->queue.client), roots, NULL)
+        tree->root == nullptr
+            ? diff_init(listing, bulk_meta(work->queue.client), roots, nullptr)
             : 0;
     const struct tree_node *node = tree_find(tree, old);
 
-    if (rc != 0 || node == NULL) {
+    if (rc != 0 || node == nullptr) {
         return rc != 0 ? rc : -ENOENT;
     }
-    for (const struct tree_name *name = node->names; rc == 0 && name != NULL;
+    for (const struct tree_name *name = node->names; rc == 0 && name != nullptr;
          name = name->next) {
         const struct tree_name *unused;
 
@@ -111,13 +111,13 @@ static int replace_names(struct replacement *work,
     int rc = 0;
 
     for (size_t i = 0; i < plan->nodes[node].n_names; i++) {
-        n_planned += names[i].text[STREAM_GOAL] != NULL;
+        n_planned += names[i].text[STREAM_GOAL] != nullptr;
     }
     if (n_planned != old->nlink) {
         return replace_listed(work, old->ino);
     }
     for (size_t i = 0; rc == 0 && i < plan->nodes[node].n_names; i++) {
-        if (names[i].text[STREAM_GOAL] != NULL) {
+        if (names[i].text[STREAM_GOAL] != nullptr) {
             rc = replace_name(
                 work, work->receiver->inodes[names[i].parent[STREAM_GOAL]].ino,
                 names[i].text[STREAM_GOAL]);
@@ -155,7 +155,7 @@ static int replace(struct receiver *receiver, uint32_t node, uint32_t type)
     if (rc == 0 && attr.is_retained) {
         rc = lift_copied_lock(&work.queue, &attr);
     }
-    if (rc == 0 && attr.is_retained && receiver->name != NULL) {
+    if (rc == 0 && attr.is_retained && receiver->name != nullptr) {
         /* A native lock forbids the change, so the file is only reported. */
         receive_report_lost(
             receiver,

@@ -81,7 +81,7 @@ static int adjust_chunk(void *context, size_t first, size_t n)
     const struct pass *pass = context;
     const Gabion__Snapshot *snapshot = pass->snapshot;
     struct inspection all = { .snapshot =
-                                  snapshot != NULL ? snapshot->number : 0,
+                                  snapshot != nullptr ? snapshot->number : 0,
                               .writer = pass->writer };
     struct receive_write *files[PARALLEL_CHUNK_MAX];
     size_t n_files = 0;
@@ -90,7 +90,7 @@ static int adjust_chunk(void *context, size_t first, size_t n)
     for (size_t i = first; i < first + n; i++) {
         struct receive_write *file = &pass->writes->files[i];
 
-        if (snapshot == NULL ||
+        if (snapshot == nullptr ||
             snapshot_covers(snapshot, ino_realm(file->ino))) {
             files[n_files++] = file;
             all.inos[all.n++] = file->ino;
@@ -163,7 +163,7 @@ static int add_set_back(const struct receiver *receiver,
         for (size_t j = 0; rc == 0 && j < changes.pages[i]->n_inode; j++) {
             uint64_t ino = changes.pages[i]->inode[j]->ino;
 
-            if (diff_find(diff, ino) == NULL) {
+            if (diff_find(diff, ino) == nullptr) {
                 rc = tree_want(&located, ino, &unused);
                 rc = rc != 0 ? rc : add_inode(receiver, writes, ino);
             }
@@ -172,7 +172,7 @@ static int add_set_back(const struct receiver *receiver,
     changes_clear(&changes);
     rc = rc != 0 ? rc : tree_locate(&located);
     for (size_t i = n; i < writes->n; i++) {
-        if (tree_find(&located, writes->files[i].ino) != NULL) {
+        if (tree_find(&located, writes->files[i].ino) != nullptr) {
             writes->files[n++] = writes->files[i];
         }
     }
@@ -191,8 +191,8 @@ static int find_writes(const struct receiver *receiver,
 {
     int rc;
 
-    assert(writes->files == NULL);
-    rc = receiver->base != NULL ? add_set_back(receiver, diff, writes) : 0;
+    assert(writes->files == nullptr);
+    rc = receiver->base != nullptr ? add_set_back(receiver, diff, writes) : 0;
     HASH_TABLE_FOR_EACH (link, &diff->inodes) {
         const struct diff_inode *inode =
             HASH_ENTRY(link, struct diff_inode, link);
@@ -212,7 +212,7 @@ static int find_writes(const struct receiver *receiver,
 static int subtract_base(const struct receiver *receiver,
                          struct receive_writes *writes)
 {
-    return receiver->base != NULL
+    return receiver->base != nullptr
                ? run_pass(receiver, writes,
                           (struct pass){ .snapshot = receiver->base,
                                          .adjust = drop_earlier })
@@ -284,12 +284,12 @@ int receive_tally_check(struct receiver *receiver, const struct diff *diff)
     const struct receive_tally *tally = &receiver->tally;
     uint64_t root = receiver->config->root;
     uint64_t base_origin =
-        receiver->base != NULL ? send_origin(receiver->base, root) : 0;
+        receiver->base != nullptr ? send_origin(receiver->base, root) : 0;
     struct receive_writes writes = { 0 };
     uint64_t raiser;
     int rc;
 
-    if (receiver->foreign != NULL || tally->writer == 0 ||
+    if (receiver->foreign != nullptr || tally->writer == 0 ||
         receiver->totals->token.base_origin != base_origin) {
         return 0;
     }

@@ -60,10 +60,10 @@ static int get(const struct receiver *receiver,
         return -ENODATA;
     }
     *ret_tally = (struct receive_tally){ 0 };
-    if (rest != NULL) {
+    if (rest != nullptr) {
         ret_tally->writer = strtoull(rest, &rest, 16);
         ret_tally->sum = strtoull(rest, &rest, 16);
-        ret_tally->weighted = strtoull(rest, NULL, 16);
+        ret_tally->weighted = strtoull(rest, nullptr, 16);
     }
     return 0;
 }
@@ -77,7 +77,7 @@ static int put(const struct receiver *receiver,
     struct stream_xattr xattr = { .name = wire_text(place.name) };
     int rc;
 
-    if (token != NULL) {
+    if (token != nullptr) {
         const struct receive_tally *tally = &receiver->tally;
         char text[VALUE_SIZE];
         int length =
@@ -109,7 +109,7 @@ const Gabion__Snapshot *receive_find_origin(const struct receiver *receiver,
             return snapshot;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* The holder of the mutex also moves a parked token back. */
@@ -132,22 +132,22 @@ int receive_load(struct receiver *receiver)
         return rc == -ENODATA ? 0 : rc;
     }
     if (token->origin == 0 &&
-        receive_find_origin(receiver, parked.origin) == NULL) {
+        receive_find_origin(receiver, parked.origin) == nullptr) {
         *token = parked;
         receiver->tally = parked_tally;
         receive_stamp(receiver, parked.base_origin, RECEIVE_TRANSFER);
-        rc =
-            receiver->mutex != NULL ? receive_store_token(receiver, parked) : 0;
+        rc = receiver->mutex != nullptr ? receive_store_token(receiver, parked)
+                                        : 0;
     }
-    return rc == 0 && receiver->mutex != NULL
-               ? put(receiver, parking_place(receiver), NULL)
+    return rc == 0 && receiver->mutex != nullptr
+               ? put(receiver, parking_place(receiver), nullptr)
                : rc;
 }
 
 int receive_store_token(struct receiver *receiver, struct stream_token token)
 {
-    int rc =
-        put(receiver, own_place(receiver), token.origin != 0 ? &token : NULL);
+    int rc = put(receiver, own_place(receiver),
+                 token.origin != 0 ? &token : nullptr);
 
     if (rc == 0) {
         receiver->totals->token = token;
@@ -157,7 +157,7 @@ int receive_store_token(struct receiver *receiver, struct stream_token token)
 
 static int take(struct receiver *receiver, struct stream_header header)
 {
-    Gabion__Snapshot *snapshot = NULL;
+    Gabion__Snapshot *snapshot = nullptr;
     Gabion__ChangeSnapshotRequest request =
         CHANGE_SNAPSHOT_REQUEST(.name = header.name, .origin = header.origin,
                                 .origin_ms = header.created_ms,
@@ -168,7 +168,7 @@ static int take(struct receiver *receiver, struct stream_header header)
     if (rc == 0 && !receive_is_exclusive(receiver)) {
         rc = receive_confirm(receiver, snapshot);
     }
-    gabion__snapshot__free_unpacked(snapshot, NULL);
+    gabion__snapshot__free_unpacked(snapshot, nullptr);
     receiver->totals->snapshot_id = rc == 0 ? request.id : 0;
     return rc;
 }
@@ -182,7 +182,7 @@ int receive_take_snapshot(struct receiver *receiver,
     int rc = can_park ? put(receiver, parking_place(receiver), token) : 0;
 
     if (rc == 0) {
-        rc = put(receiver, own_place(receiver), NULL);
+        rc = put(receiver, own_place(receiver), nullptr);
     }
     if (rc == 0) {
         rc = take(receiver, *header);
@@ -194,7 +194,7 @@ int receive_take_snapshot(struct receiver *receiver,
                                         .base_origin = token->base_origin };
     }
     if (rc == 0 || put(receiver, own_place(receiver), token) == 0) {
-        (void)put(receiver, parking_place(receiver), NULL);
+        (void)put(receiver, parking_place(receiver), nullptr);
     }
     return rc;
 }

@@ -23,7 +23,7 @@ static bool is_same_place(const struct tree_node *live,
         const struct stream_name *name =
             stream_plan_name(plan, node, STREAM_GOAL);
 
-        if (name == NULL ||
+        if (name == nullptr ||
             strcmp(name->text[STREAM_GOAL], live->names->text) != 0 ||
             plan->nodes[node].is_volume != is_volume(live->ino, live->names)) {
             return false;
@@ -51,11 +51,11 @@ static void keep_if_same(struct diff *diff,
 int receive_keep_volumes(const struct receiver *receiver, struct diff *diff)
 {
     const struct stream_plan *plan = receiver->feed.plan;
-    uint64_t *volumes = NULL;
+    uint64_t *volumes = nullptr;
     size_t n = 0;
     int rc = 0;
 
-    if (plan == NULL || receiver->base != NULL ||
+    if (plan == nullptr || receiver->base != nullptr ||
         !receive_is_exclusive(receiver)) {
         return 0;
     }

@@ -24,7 +24,7 @@ int command_parse_lock_cap(const struct tree_call *call,
     const char *text = tree_call_option(call, "max-lock");
     uint32_t seconds = 0;
 
-    if (text != NULL &&
+    if (text != nullptr &&
         (config_parse_seconds(text, 0, MAX_LOCK_S, &seconds) != 0 ||
          (seconds > 0 && text[strspn(text, "0123456789")] == '\0'))) {
         errmsg_set(msg,
@@ -33,7 +33,7 @@ int command_parse_lock_cap(const struct tree_call *call,
                    text);
         return -EINVAL;
     }
-    *ret_cap = text != NULL ? 1 + seconds : 0;
+    *ret_cap = text != nullptr ? 1 + seconds : 0;
     return 0;
 }
 
@@ -48,8 +48,8 @@ int command_prepare_receive(const struct command_run *run,
     *ret_receiving = (struct command_receiving){ 0 };
     config->cluster = &run->cluster;
     config->path = directory->path;
-    config->is_forced = tree_call_option(call, "force") != NULL;
-    config->allows_plaintext = tree_call_option(call, "plaintext") != NULL;
+    config->is_forced = tree_call_option(call, "force") != nullptr;
+    config->allows_plaintext = tree_call_option(call, "plaintext") != nullptr;
     config->progress = run->progress;
     if (command_parse_lock_cap(call, &config->lock_cap, run->msg) != 0) {
         return -EINVAL;
@@ -84,17 +84,18 @@ static int create_directory(const struct command_run *run,
 
     while (receiving->config.root == 0) {
         const struct fs_name name = { info.ino, strsep(&rest, "/") };
-        const struct fs_properties properties = { .mode = rest != NULL ? 0755
-                                                                       : 0700 };
+        const struct fs_properties properties = { .mode = rest != nullptr
+                                                              ? 0755
+                                                              : 0700 };
         int rc = fs_whole_mkdir(receiving->config.client, name, &properties,
-                                NULL, &info);
+                                nullptr, &info);
 
         if (rc != 0) {
             errmsg_set(run->msg, "cannot create %s: %s", receiving->config.path,
                        diff_error_text(rc));
             return rc;
         }
-        receiving->config.root = rest == NULL ? info.ino : 0;
+        receiving->config.root = rest == nullptr ? info.ino : 0;
     }
     return 0;
 }
@@ -232,7 +233,7 @@ static int receive_input(const struct command_run *run,
 {
     struct stream_file input = { STDIN_FILENO, run->is_interrupted };
     struct receive_totals totals = { 0 };
-    struct stream_reader *reader = NULL;
+    struct stream_reader *reader = nullptr;
     int rc;
 
     if (isatty(input.fd) == 1) {
@@ -295,7 +296,7 @@ static int show_or_abort(const struct command_run *run,
     if (run->call->json) {
         json_print(aborts ? json_pack("{s:b}", "aborted", is_unfinished)
                           : json_pack("{s:s?}", "token",
-                                      is_unfinished ? text.text : NULL),
+                                      is_unfinished ? text.text : nullptr),
                    stdout);
     } else if (aborts) {
         (void)puts(is_unfinished ? "rolled back the unfinished transfer"
@@ -309,14 +310,14 @@ static int show_or_abort(const struct command_run *run,
 int command_receive(const struct command_run *run)
 {
     const struct tree_call *call = run->call;
-    bool shows = tree_call_option(call, "token") != NULL;
-    bool aborts = tree_call_option(call, "abort") != NULL;
+    bool shows = tree_call_option(call, "token") != nullptr;
+    bool aborts = tree_call_option(call, "abort") != nullptr;
     struct command_receiving receiving;
     int rc;
 
-    if (tree_call_option(call, "from") != NULL ||
-        tree_call_option(call, "local") != NULL ||
-        tree_call_option(call, "path") != NULL) {
+    if (tree_call_option(call, "from") != nullptr ||
+        tree_call_option(call, "local") != nullptr ||
+        tree_call_option(call, "path") != nullptr) {
         return command_receive_from(run);
     }
     if (shows && aborts) {

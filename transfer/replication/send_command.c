@@ -24,8 +24,8 @@ int command_read_key(const struct command_run *run,
 {
     const char *path = tree_call_option(run->call, "key-file");
 
-    *ret_key = path != NULL ? storage : NULL;
-    return path != NULL ? stream_file_read_key(path, storage, run->msg) : 0;
+    *ret_key = path != nullptr ? storage : nullptr;
+    return path != nullptr ? stream_file_read_key(path, storage, run->msg) : 0;
 }
 
 static int find_number(const struct command_run *run,
@@ -53,7 +53,7 @@ static int find_base(const struct command_run *run,
     bool is_same_path = true;
     int rc;
 
-    if (at != NULL && at != since) {
+    if (at != nullptr && at != since) {
         struct command_version base = { 0 };
 
         rc = command_find_version(run, since, &base);
@@ -61,13 +61,13 @@ static int find_base(const struct command_run *run,
         found.attr.ino = base.root.ino;
         is_same_path = strcmp(base.live.path, sending->config.path) == 0;
     } else {
-        rc = snapshot_find_path(run->meta, FILESYSTEM_ROOT,
-                                sending->config.path + 1,
-                                at != NULL ? at + 1 : since, &found, run->msg);
+        rc = snapshot_find_path(
+            run->meta, FILESYSTEM_ROOT, sending->config.path + 1,
+            at != nullptr ? at + 1 : since, &found, run->msg);
     }
     if (rc == 0 && is_same_path &&
         ino_realm(found.attr.ino) != ino_realm(sending->config.root) &&
-        tree_call_option(run->call, "to") == NULL) {
+        tree_call_option(run->call, "to") == nullptr) {
         sending->config.base_root = found.attr.ino;
     } else if (rc == 0 && found.attr.ino != sending->config.root) {
         errmsg_set(run->msg,
@@ -89,7 +89,7 @@ static int take_token(const struct command_run *run,
     const char *text = tree_call_option(run->call, "resume");
     struct send_config *config = &sending->config;
 
-    if (text == NULL || text[0] == '\0') {
+    if (text == nullptr || text[0] == '\0') {
         return 0;
     }
     if (stream_token_parse(text, &sending->token) != 0) {
@@ -100,7 +100,7 @@ static int take_token(const struct command_run *run,
         return -EINVAL;
     }
     config->resume = &sending->token;
-    for (size_t i = 0; config->base == NULL && i < sending->list->n_snapshot;
+    for (size_t i = 0; config->base == nullptr && i < sending->list->n_snapshot;
          i++) {
         if (send_origin(sending->list->snapshot[i], config->root) ==
             sending->token.base_origin) {
@@ -131,7 +131,7 @@ int command_find_snapshots(const struct command_run *run,
         rc = find_number(run, sending, version->root.snapshot,
                          &sending->config.snapshot);
     }
-    if (rc == 0 && since != NULL) {
+    if (rc == 0 && since != nullptr) {
         rc = find_base(run, sending, since);
     }
     return rc != 0 ? rc : take_token(run, sending);
@@ -167,7 +167,8 @@ int command_init_send(const struct command_run *run,
 
     *ret_sending = (struct command_sending){ 0 };
     config->path = ret_sending->version.live.path;
-    config->allows_plaintext = tree_call_option(run->call, "plaintext") != NULL;
+    config->allows_plaintext =
+        tree_call_option(run->call, "plaintext") != nullptr;
     config->progress = run->progress;
     return command_read_key(run, &ret_sending->key, &config->key);
 }
@@ -203,8 +204,8 @@ static void print_json(const struct send_config *config,
     json_put(&result, "path", json_text(config->path));
     json_put(&result, "snapshot", json_text(config->snapshot->name));
     json_put(&result, "since",
-             config->base != NULL ? json_text(config->base->name)
-                                  : json_null());
+             config->base != nullptr ? json_text(config->base->name)
+                                     : json_null());
     json_put(&result, "files", json_uint(totals->contents.n_files));
     json_put(&result, "data_bytes", json_uint(totals->contents.size));
     json_put(&result, "stream_bytes", json_uint(totals->stream_size));
@@ -254,8 +255,8 @@ static int write_output(const struct command_run *run,
     struct output output = { { STDOUT_FILENO, run->is_interrupted },
                              send_origin(config.snapshot, config.root) };
     struct send_totals totals;
-    uint64_t *resent = NULL;
-    int rc = config.base != NULL
+    uint64_t *resent = nullptr;
+    int rc = config.base != nullptr
                  ? send_memo_read(send_origin(config.base, config.root),
                                   &resent, &config.n_resent)
                  : 0;
@@ -291,7 +292,7 @@ int command_send(const struct command_run *run)
     struct command_sending sending;
     int rc;
 
-    if (tree_call_option(run->call, "to") != NULL) {
+    if (tree_call_option(run->call, "to") != nullptr) {
         return command_send_to(run);
     }
     if (isatty(STDOUT_FILENO) == 1) {
@@ -303,7 +304,7 @@ int command_send(const struct command_run *run)
     if (rc == 0) {
         rc = read_hold_add(&hold, sending.config.snapshot->number);
     }
-    if (rc == 0 && sending.config.base != NULL) {
+    if (rc == 0 && sending.config.base != nullptr) {
         rc = read_hold_add(&hold, sending.config.base->number);
     }
     if (rc == 0) {

@@ -31,7 +31,7 @@ static void set_owner(const struct bucket_edit *edit, Gabion__S3__Acl *acl)
 {
     const struct cluster_client_entry *client;
     bool exists = client_find(edit->apply->call.map, edit->owner->text, &client,
-                              NULL) == 0;
+                              nullptr) == 0;
 
     if (!exists || acl->owner != client->id) {
         text_printf(edit->changes, "bucket %s: set owner = %s\n",
@@ -49,7 +49,7 @@ static void block_by_default(struct s3_request *request, struct bucket *bucket)
     const struct bucket_policy *policy = decision_policy(request, bucket);
     uint32_t bits = access_default_bucket(request->arena)->public_access_block;
 
-    if (policy != NULL && bucket_policy_is_public(policy)) {
+    if (policy != nullptr && bucket_policy_is_public(policy)) {
         bits &= ~(uint32_t)(BLOCK_PUBLIC_POLICY | RESTRICT_PUBLIC_BUCKETS);
     }
     bucket->settings->has_public_access_block = true;
@@ -59,7 +59,7 @@ static void block_by_default(struct s3_request *request, struct bucket *bucket)
 /* A policy_users_admits_cb. */
 static bool has_section(const void *file, const char *name)
 {
-    return s3_file_find(file, S3_KIND_USER, name) != NULL;
+    return s3_file_find(file, S3_KIND_USER, name) != nullptr;
 }
 
 static void bind_policy(struct s3_request *request,
@@ -68,7 +68,7 @@ static void bind_policy(struct s3_request *request,
 {
     struct bucket *bucket = request->bucket;
 
-    if (s3_file_get(edit->section, "policy") != NULL &&
+    if (s3_file_get(edit->section, "policy") != nullptr &&
         policy_users_bind(request, bucket, old_text, has_section,
                           edit->apply->file)) {
         text_printf(edit->changes,
@@ -94,7 +94,7 @@ static enum s3_error edit_bucket(struct s3_request *request,
     if (edit->is_new) {
         text_printf(edit->changes, "bucket %s: create\n", bucket->name);
     }
-    if (edit->owner != NULL) {
+    if (edit->owner != nullptr) {
         set_owner(edit, settings->acl);
     }
     edit->rc = bucket_settings_edit(request, edit->apply->file, edit->section,
@@ -103,7 +103,7 @@ static enum s3_error edit_bucket(struct s3_request *request,
         return S3_INVALID_ARGUMENT;
     }
     if (edit->is_new &&
-        s3_file_get(edit->section, "public_access_block") == NULL) {
+        s3_file_get(edit->section, "public_access_block") == nullptr) {
         block_by_default(request, bucket);
     }
     bind_policy(request, edit, old_policy);
@@ -123,7 +123,7 @@ static enum s3_error edit_and_encrypt(struct s3_request *request,
     enum s3_error error = edit_bucket(request, bucket, context);
 
     if (error == S3_OK && !had_default) {
-        error = default_lock_mark(request, bucket, NULL);
+        error = default_lock_mark(request, bucket, nullptr);
     }
     if (error == S3_OK && bucket->settings->encrypts) {
         error = s3_fail_errno(
@@ -134,7 +134,7 @@ static enum s3_error edit_and_encrypt(struct s3_request *request,
 
 static const char *new_owner(const struct bucket_edit *edit)
 {
-    return edit->owner != NULL ? edit->owner->text : SERVER_S3_USER;
+    return edit->owner != nullptr ? edit->owner->text : SERVER_S3_USER;
 }
 
 /* Create the bucket with all its settings, so that no object is ever stored
@@ -147,7 +147,7 @@ static enum s3_error create(struct s3_request *request,
     enum s3_error error;
 
     request->user = users_find_name(request, new_owner(edit));
-    if (request->user == NULL) {
+    if (request->user == nullptr) {
         return s3_fail(request, S3_ACCESS_DENIED,
                        "Its owner has been removed meanwhile.");
     }
@@ -171,11 +171,11 @@ static int check_owner(const struct bucket_edit *edit)
 {
     const struct s3_file *file = edit->apply->file;
 
-    if ((edit->owner == NULL && !edit->is_new) ||
+    if ((edit->owner == nullptr && !edit->is_new) ||
         apply_has_user(edit->apply, new_owner(edit))) {
         return 0;
     }
-    if (edit->owner == NULL) {
+    if (edit->owner == nullptr) {
         return s3_file_fail(file, edit->section->line,
                             "the new bucket '%s' needs an owner, because there "
                             "is no S3 user " SERVER_S3_USER,
@@ -190,7 +190,8 @@ static int check_owner(const struct bucket_edit *edit)
 static bool lacks_encryption(const struct bucket_edit *edit,
                              const struct bucket *bucket)
 {
-    return !edit->is_new && s3_file_get(edit->section, "encryption") != NULL &&
+    return !edit->is_new &&
+           s3_file_get(edit->section, "encryption") != nullptr &&
            bucket->settings->encrypts &&
            !protection_is_encrypted(&bucket->info);
 }
@@ -209,7 +210,7 @@ int apply_bucket(struct apply *apply,
                                 .section = section,
                                 .changes = changes,
                                 .owner = s3_file_get(section, "owner") };
-    struct bucket *bucket = NULL;
+    struct bucket *bucket = nullptr;
     enum s3_error error = bucket_load(&request, section->name, &bucket);
 
     edit.is_new = error == S3_NO_SUCH_BUCKET;

@@ -30,7 +30,7 @@ static int apply_section(struct pass *pass, const struct s3_section *section)
     } else {
         rc = apply_user(&pass->apply, section, &changes);
     }
-    if (rc == 0 && pass->output != NULL) {
+    if (rc == 0 && pass->output != nullptr) {
         (void)fputs(text_get(&changes), pass->output);
         (void)fflush(pass->output);
         for (size_t i = 0; i < changes.size; i++) {
@@ -48,7 +48,7 @@ static int apply_all(struct pass *pass)
 
     for (enum s3_kind kind = 0; kind <= S3_KIND_BUCKET; kind++) {
         for (const struct s3_section *section = pass->apply.file->sections;
-             section != NULL && rc == 0; section = section->next) {
+             section != nullptr && rc == 0; section = section->next) {
             if (pass->run->is_interrupted()) {
                 errmsg_set(pass->run->msg,
                            "interrupted: repeat the command to complete it");
@@ -64,10 +64,10 @@ static bool has_users(const struct s3_file *file)
 {
     const struct s3_section *section = file->sections;
 
-    while (section != NULL && section->kind != S3_KIND_USER) {
+    while (section != nullptr && section->kind != S3_KIND_USER) {
         section = section->next;
     }
-    return section != NULL;
+    return section != nullptr;
 }
 
 static int check_and_apply(struct pass *pass)
@@ -117,7 +117,7 @@ int command_s3_apply(const struct command_run *run)
     struct pass pass = { .apply = { .file = &file, .call = *run->call },
                          .run = run };
     struct apply *apply = &pass.apply;
-    struct client *client = NULL;
+    struct client *client = nullptr;
     int rc;
 
     if (strcmp(file.path, "-") == 0) {
@@ -135,7 +135,7 @@ int command_s3_apply(const struct command_run *run)
     }
     if (rc == 0) {
         apply->call.map = fs_whole_map(client);
-        rc = store_new(client, buckets != NULL ? buckets : DEFAULT_BUCKETS,
+        rc = store_new(client, buckets != nullptr ? buckets : DEFAULT_BUCKETS,
                        &apply->store, run->msg);
     }
     rc = rc != 0 ? rc : users_new(client, &apply->users);

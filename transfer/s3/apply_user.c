@@ -48,7 +48,7 @@ static int load_policy(struct s3_file *file,
 {
     const struct s3_value *value = s3_file_get(section, "document");
 
-    if (value == NULL) {
+    if (value == nullptr) {
         return s3_file_fail(file, section->line,
                             "the policy '%s' has no document", section->name);
     }
@@ -62,7 +62,7 @@ int apply_check_policy(struct s3_file *file,
     struct document document = { 0 };
     int rc = load_policy(file, section, arena, &document);
 
-    return rc == 0 && document_to_policy(arena, &document, NULL) == NULL
+    return rc == 0 && document_to_policy(arena, &document, nullptr) == nullptr
                ? -EINVAL
                : rc;
 }
@@ -80,25 +80,25 @@ static int merge_policies(struct user_edit *edit,
     char *rest = arena_strdup(arena, value->text);
     const char *name;
 
-    *ret_text = NULL;
-    while ((name = strtok_r(rest, ", \t", &rest)) != NULL) {
+    *ret_text = nullptr;
+    while ((name = strtok_r(rest, ", \t", &rest)) != nullptr) {
         const struct s3_section *section =
             s3_file_find(edit->file, S3_KIND_POLICY, name);
         struct document document = { 0 };
 
-        if (section == NULL) {
+        if (section == nullptr) {
             return s3_file_fail(edit->file, value->line,
                                 "the file has no section [policy %.40s]", name);
         }
         if (load_policy(edit->file, section, arena, &document) != 0 ||
-            document_to_policy(arena, &document, NULL) == NULL) {
+            document_to_policy(arena, &document, nullptr) == nullptr) {
             return -EINVAL;
         }
         (void)json_array_extend(
             statements,
             document_list(arena, json_object_get(document.json, "Statement")));
         *ret_text = document_print(
-            arena, *ret_text == NULL ? document.json : merged, JSON_COMPACT);
+            arena, *ret_text == nullptr ? document.json : merged, JSON_COMPACT);
         if (strlen(*ret_text) > CLUSTER_S3_TEXT_SIZE_MAX) {
             return s3_file_fail(
                 edit->file, value->line,
@@ -106,7 +106,7 @@ static int merge_policies(struct user_edit *edit,
                 CLUSTER_S3_TEXT_SIZE_MAX);
         }
     }
-    return *ret_text != NULL
+    return *ret_text != nullptr
                ? 0
                : s3_file_fail(edit->file, value->line, "no policy is named");
 }
@@ -120,18 +120,18 @@ static int set_policy(struct user_edit *edit,
     char *text = arena_strdup(edit->arena, "");
     struct errmsg why;
 
-    if (value == NULL) {
+    if (value == nullptr) {
         return 0;
     }
     if (!config_is_word(value->text, "none")) {
         if (merge_policies(edit, value, &text) != 0) {
             return -EINVAL;
         }
-        if (bucket_policy_parse_identity(edit->arena, text, &why) == NULL) {
+        if (bucket_policy_parse_identity(edit->arena, text, &why) == nullptr) {
             return s3_file_fail(edit->file, value->line, "%s", why.text);
         }
     }
-    assert(text != NULL);
+    assert(text != nullptr);
     if (strcmp(*policy, text) != 0) {
         *policy = text;
         text_printf(edit->changes, "%s %s: set policy = %s\n",
@@ -151,12 +151,12 @@ static int read_secret(struct user_edit *edit,
     const struct s3_value *value = s3_file_get(section, "secret_key");
     const struct s3_value *path = s3_file_get(section, "secret_key_file");
 
-    *ret_secret = value != NULL ? value->text : NULL;
-    if (path != NULL && value != NULL) {
+    *ret_secret = value != nullptr ? value->text : nullptr;
+    if (path != nullptr && value != nullptr) {
         return s3_file_fail(edit->file, path->line,
                             "give either secret_key or secret_key_file");
     }
-    if (path != NULL) {
+    if (path != nullptr) {
         struct text_file text;
         int rc = text_file_read(s3_file_resolve(edit->file, path), &text);
 
@@ -169,12 +169,12 @@ static int read_secret(struct user_edit *edit,
         text_file_close(&text);
         value = path;
     }
-    if (value != NULL && !access_key_is_secret(*ret_secret)) {
+    if (value != nullptr && !access_key_is_secret(*ret_secret)) {
         return s3_file_fail(
             edit->file, value->line,
             "a secret key must have 8 to 128 printable ASCII characters");
     }
-    if (value != NULL && s3_user_has_variable(*ret_secret)) {
+    if (value != nullptr && s3_user_has_variable(*ret_secret)) {
         return s3_file_fail(
             edit->file, value->line,
             "the secret key looks like a variable that nothing has expanded: "
@@ -190,7 +190,7 @@ static int set_expiry(struct user_edit *edit,
     const struct s3_value *value = s3_file_get(section, "expires");
     int64_t expires_ms = 0;
 
-    if (value == NULL) {
+    if (value == nullptr) {
         return 0;
     }
     if (!config_is_off(value->text) &&
@@ -224,7 +224,7 @@ static int put_pair(struct user_edit *edit,
     Gabion__S3Key *old = *key;
     int rc;
 
-    if (old != NULL) {
+    if (old != nullptr) {
         text_printf(edit->changes, "key %s: replace the secret key\n", pair.id);
     } else {
         text_printf(edit->changes, "key %s: add to user %s\n", pair.id,
@@ -236,7 +236,7 @@ static int put_pair(struct user_edit *edit,
         errmsg_set(edit->file->msg, "cannot seal a key: %s", err_text(rc));
         return rc;
     }
-    if (old != NULL) {
+    if (old != nullptr) {
         (*key)->expires_s = old->expires_s;
         (*key)->policy = old->policy;
         *old = **key;
@@ -255,13 +255,13 @@ static int edit_key(struct user_edit *edit, const struct s3_section *section)
     if (rc != 0) {
         return rc;
     }
-    if (key == NULL && pair.secret == NULL) {
+    if (key == nullptr && pair.secret == nullptr) {
         return s3_file_fail(
             edit->file, section->line,
             "the new key '%s' needs secret_key or secret_key_file", pair.id);
     }
-    if (key == NULL ||
-        (pair.secret != NULL &&
+    if (key == nullptr ||
+        (pair.secret != nullptr &&
          !s3_identity_key_has_pair(&edit->apply->master, key, pair))) {
         if (s3_identity_is_revoked(edit->apply->call.map->removed_copies,
                                    &edit->apply->master, pair)) {
@@ -295,10 +295,10 @@ static int parse_client(struct user_edit *edit,
     call->request = request;
     arena_defer(edit->arena, close_arena, &call->arena);
     for (const struct tree_parser *parser = client_parsers;
-         parser->option != NULL; parser++) {
+         parser->option != nullptr; parser++) {
         const struct s3_value *value = s3_file_get(section, parser->option);
 
-        if (value != NULL && parser->parse(call, value->text, &why) != 0) {
+        if (value != nullptr && parser->parse(call, value->text, &why) != 0) {
             return s3_file_fail(edit->file, value->line, "%s", why.text);
         }
     }
@@ -314,14 +314,15 @@ static int keep_confines(struct user_edit *edit,
     const char *present = confines->number != 0 ? confines->path : "";
     const struct s3_value *path = s3_file_get(section, "path");
     const struct s3_value *mode = s3_file_get(section, "mode");
-    const struct s3_value *differing = NULL;
+    const struct s3_value *differing = nullptr;
 
-    if (path != NULL && strcmp(wanted->path, present) != 0) {
+    if (path != nullptr && strcmp(wanted->path, present) != 0) {
         differing = path;
-    } else if (mode != NULL && wanted->is_read_only != confines->is_read_only) {
+    } else if (mode != nullptr &&
+               wanted->is_read_only != confines->is_read_only) {
         differing = mode;
     }
-    if (differing != NULL) {
+    if (differing != nullptr) {
         return s3_file_fail(edit->file, differing->line,
                             "'%s' exists with another %s, which cannot change: "
                             "use a policy, or remove the user first",
@@ -358,7 +359,7 @@ static int check_path(const struct user_edit *edit,
 {
     const struct s3_value *value = s3_file_get(section, "path");
 
-    if (value == NULL || path[0] == '\0') {
+    if (value == nullptr || path[0] == '\0') {
         return 0;
     }
     if (s3_user_has_variable(path)) {
@@ -378,10 +379,10 @@ static int edit_user(struct user_edit *edit,
     int rc = parse_client(edit, section, request);
 
     if (rc == 0) {
-        rc = client != NULL ? keep_confines(edit, section, wanted)
-                            : check_path(edit, section, wanted->path);
+        rc = client != nullptr ? keep_confines(edit, section, wanted)
+                               : check_path(edit, section, wanted->path);
     }
-    if (client == NULL || !cluster_s3_is_user(client)) {
+    if (client == nullptr || !cluster_s3_is_user(client)) {
         text_printf(edit->changes, "user %s: add\n", edit->name);
     } else if (wanted->has_owner && (wanted->uid != client->s3.uid ||
                                      wanted->gid != client->s3.gid)) {
@@ -396,17 +397,17 @@ bool apply_has_user(const struct apply *apply, const char *name)
 {
     const struct cluster_client_entry *client;
 
-    return s3_file_find(apply->file, S3_KIND_USER, name) != NULL ||
-           (client_find(apply->call.map, name, &client, NULL) == 0 &&
+    return s3_file_find(apply->file, S3_KIND_USER, name) != nullptr ||
+           (client_find(apply->call.map, name, &client, nullptr) == 0 &&
             cluster_s3_is_user(client));
 }
 
 static bool is_key_of(const struct s3_section *section, const char *name)
 {
     const struct s3_value *user =
-        section->kind == S3_KIND_KEY ? s3_file_get(section, "user") : NULL;
+        section->kind == S3_KIND_KEY ? s3_file_get(section, "user") : nullptr;
 
-    return user != NULL && strcmp(user->text, name) == 0;
+    return user != nullptr && strcmp(user->text, name) == 0;
 }
 
 /* The key that the user's own section names comes first. */
@@ -414,11 +415,12 @@ static int edit_keys(struct user_edit *edit, const struct s3_section *section)
 {
     const struct s3_value *id = s3_file_get(section, "access_key");
     const struct s3_section *own =
-        id != NULL ? s3_file_find(edit->file, S3_KIND_KEY, id->text) : NULL;
-    int rc = own != NULL ? edit_key(edit, own) : 0;
+        id != nullptr ? s3_file_find(edit->file, S3_KIND_KEY, id->text)
+                      : nullptr;
+    int rc = own != nullptr ? edit_key(edit, own) : 0;
 
     for (const struct s3_section *key = edit->file->sections;
-         key != NULL && rc == 0; key = key->next) {
+         key != nullptr && rc == 0; key = key->next) {
         rc = key != own && is_key_of(key, edit->name) ? edit_key(edit, key) : 0;
     }
     return rc;
@@ -438,7 +440,7 @@ static int find_turn(const struct apply *apply,
     if (section->kind == S3_KIND_USER) {
         return 0;
     }
-    if (user == NULL) {
+    if (user == nullptr) {
         return s3_file_fail(apply->file, section->line,
                             "the key '%s' needs a user", section->name);
     }
@@ -452,15 +454,15 @@ static int find_turn(const struct apply *apply,
         first = first->next;
     }
     *ret_name = first == section && s3_file_find(apply->file, S3_KIND_USER,
-                                                 user->text) == NULL
+                                                 user->text) == nullptr
                     ? user->text
-                    : NULL;
+                    : nullptr;
     return 0;
 }
 
 static int64_t stored_size(const struct cluster_client_entry *client)
 {
-    return client != NULL && client->s3.identity != NULL
+    return client != nullptr && client->s3.identity != nullptr
                ? (int64_t)gabion__s3_identity__get_packed_size(
                      client->s3.identity)
                : 0;
@@ -475,7 +477,7 @@ static int check_room(const struct user_edit *edit,
     size_t n_clients;
     int64_t size;
 
-    apply->n_new_clients += edit->client == NULL;
+    apply->n_new_clients += edit->client == nullptr;
     apply->identities_growth +=
         (int64_t)s3_identity_size(edit->identity) - stored_size(edit->client);
     n_clients = apply->n_new_clients;
@@ -511,12 +513,12 @@ int apply_user(struct apply *apply,
                                           arena_strdup(edit.arena, "") };
     int rc = find_turn(apply, section, &edit.name);
 
-    if (rc != 0 || edit.name == NULL) {
+    if (rc != 0 || edit.name == nullptr) {
         return rc;
     }
     request.client.name = edit.name;
-    if (client_find(apply->call.map, edit.name, &edit.client, NULL) != 0) {
-        edit.client = NULL;
+    if (client_find(apply->call.map, edit.name, &edit.client, nullptr) != 0) {
+        edit.client = nullptr;
     }
     edit.identity = s3_identity_copy(edit.arena, edit.client);
     if (section->kind == S3_KIND_USER) {

@@ -52,7 +52,7 @@ static int set_versioning(const struct edit *edit)
     if (!is_suspended && config_parse_bool(edit->value->text, &is_on) != 0) {
         return refuse(edit, "expected enabled, suspended or no");
     }
-    if (!is_on && settings->object_lock != NULL) {
+    if (!is_on && settings->object_lock != nullptr) {
         return refuse(edit, "a bucket with object lock needs versioning");
     }
     if (is_on) {
@@ -65,7 +65,7 @@ static int set_versioning(const struct edit *edit)
 
 static void enable_lock(const struct edit *edit)
 {
-    if (edit->settings->object_lock == NULL) {
+    if (edit->settings->object_lock == nullptr) {
         edit->settings->object_lock =
             ARENA_NEW(edit->arena, Gabion__S3__ObjectLock, 1);
         gabion__s3__object_lock__init(edit->settings->object_lock);
@@ -80,7 +80,7 @@ static int set_object_lock(const struct edit *edit)
 
     if (rc == 0 && is_on) {
         enable_lock(edit);
-    } else if (rc == 0 && edit->settings->object_lock != NULL) {
+    } else if (rc == 0 && edit->settings->object_lock != nullptr) {
         rc = refuse(edit, "it cannot be turned off, and a retention needs it");
     }
     return rc;
@@ -90,8 +90,8 @@ static int set_object_lock(const struct edit *edit)
 static bool parse_retention(const struct edit *edit,
                             Gabion__S3__ObjectLock *lock)
 {
-    static const char *const days[] = { "D", "DAY", "DAYS", NULL };
-    static const char *const years[] = { "Y", "YEAR", "YEARS", NULL };
+    static const char *const days[] = { "D", "DAY", "DAYS", nullptr };
+    static const char *const years[] = { "Y", "YEAR", "YEARS", nullptr };
     char *rest = arena_strdup(edit->arena, edit->value->text);
     unsigned long number;
 
@@ -120,7 +120,7 @@ static int set_retention(const struct edit *edit)
         }
         enable_lock(edit);
     }
-    if (edit->settings->object_lock != NULL) {
+    if (edit->settings->object_lock != nullptr) {
         *edit->settings->object_lock = lock;
     }
     return 0;
@@ -143,21 +143,21 @@ static int set_public_access_block(const struct edit *edit)
     const char *name = strtok_r(rest, ", \t", &rest);
     uint32_t bits = edit->settings->public_access_block;
 
-    if (name == NULL) {
+    if (name == nullptr) {
         return refuse(edit, "no setting is named");
     }
     if (config_is_off(name)) {
         bits = 0;
         name = strtok_r(rest, ", \t", &rest);
     }
-    for (; name != NULL; name = strtok_r(rest, ", \t", &rest)) {
+    for (; name != nullptr; name = strtok_r(rest, ", \t", &rest)) {
         unsigned i = 0;
 
-        while (s3_acl_block_names[i] != NULL &&
+        while (s3_acl_block_names[i] != nullptr &&
                !config_is_word(name, s3_acl_block_names[i])) {
             i++;
         }
-        if (s3_acl_block_names[i] == NULL) {
+        if (s3_acl_block_names[i] == nullptr) {
             return refuse(
                 edit,
                 "expected none, or some of BlockPublicAcls, IgnorePublicAcls, "
@@ -172,7 +172,7 @@ static int set_public_access_block(const struct edit *edit)
 
 static bool is_same_json(const char *text, const json_t *json)
 {
-    json_t *other = json_loads(text, 0, NULL);
+    json_t *other = json_loads(text, 0, nullptr);
     bool is_same = json_equal(other, json) != 0;
 
     json_decref(other);
@@ -195,7 +195,7 @@ static int set_policy(const struct edit *edit)
     }
     policy =
         document_to_policy(edit->arena, &document, edit->request->bucket->name);
-    if (policy == NULL) {
+    if (policy == nullptr) {
         return -EINVAL;
     }
     if (is_same_json(edit->settings->policy, document.json)) {
@@ -261,20 +261,20 @@ static int set_lifecycle(const struct edit *edit)
     Gabion__S3__Lifecycle *rules =
         ARENA_NEW(edit->arena, Gabion__S3__Lifecycle, 1);
     Gabion__S3__Lifecycle empty = GABION__S3__LIFECYCLE__INIT;
-    const struct xml_node *root = NULL;
+    const struct xml_node *root = nullptr;
     struct document document;
     enum s3_error error;
 
     if (edit->is_none) {
-        edit->settings->lifecycle = NULL;
+        edit->settings->lifecycle = nullptr;
         return 0;
     }
     if (load_rules(edit, &document, &root, &empty) != 0) {
         return -EINVAL;
     }
     *rules = empty;
-    rules->generation = old != NULL ? old->generation : 0;
-    if (old != NULL &&
+    rules->generation = old != nullptr ? old->generation : 0;
+    if (old != nullptr &&
         !old->is_minimum_by_class == !rules->is_minimum_by_class &&
         rules_parse(edit->request, root, rules) == S3_OK &&
         strcmp(print_rules(edit->arena, old),
@@ -426,7 +426,7 @@ int bucket_settings_edit(struct s3_request *request,
         int rc;
 
         edit.value = s3_file_get(section, setters[i].key);
-        if (edit.value == NULL) {
+        if (edit.value == nullptr) {
             continue;
         }
         edit.is_none = config_is_off(edit.value->text);

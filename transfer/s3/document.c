@@ -22,7 +22,7 @@ static void release_json(void *json)
 
 json_t *document_keep(struct arena *arena, json_t *json)
 {
-    assert(json != NULL);
+    assert(json != nullptr);
     arena_defer(arena, release_json, json);
     return json;
 }
@@ -31,7 +31,7 @@ char *document_print(struct arena *arena, const json_t *json, size_t flags)
 {
     char *text = json_dumps(json, flags | JSON_ENCODE_ANY);
 
-    assert(text != NULL);
+    assert(text != nullptr);
     arena_defer(arena, free, text);
     return text;
 }
@@ -41,8 +41,8 @@ json_t *document_list(struct arena *arena, json_t *json)
     if (json_is_array(json)) {
         return json;
     }
-    return document_keep(arena,
-                         json != NULL ? json_pack("[O]", json) : json_array());
+    return document_keep(arena, json != nullptr ? json_pack("[O]", json)
+                                                : json_array());
 }
 
 bool document_parse_time(struct arena *arena, const char *text, int64_t *ret_ms)
@@ -53,7 +53,7 @@ bool document_parse_time(struct arena *arena, const char *text, int64_t *ret_ms)
         char *full = arena_printf(arena, "%s%s", text, endings[i]);
         char *blank = strchr(full, ' ');
 
-        if (blank != NULL) {
+        if (blank != nullptr) {
             *blank = 'T';
         }
         if (date_parse_iso_ms(full, ret_ms) && *ret_ms >= MS_PER_S) {
@@ -82,13 +82,13 @@ static const char *find_word(const char *from, const char *reason)
 
         reason += size;
         size = (size_t)(reason - word);
-        while (size > 0 && strchr(".,:'", word[size - 1]) != NULL) {
+        while (size > 0 && strchr(".,:'", word[size - 1]) != nullptr) {
             size--;
         }
-        for (const char *c = strpbrk(from, "\"<>"); c != NULL && size > 0;
+        for (const char *c = strpbrk(from, "\"<>"); c != nullptr && size > 0;
              c = strpbrk(c + 1, "\"<>")) {
             if (strncmp(c + 1, word, size) == 0 &&
-                strchr("\"<>", c[1 + size]) != NULL) {
+                strchr("\"<>", c[1 + size]) != nullptr) {
                 return c;
             }
         }
@@ -118,8 +118,8 @@ static const struct bucket_policy *parse_policy(struct arena *arena,
                                                 const char *bucket,
                                                 struct errmsg *why)
 {
-    return bucket != NULL ? bucket_policy_parse(arena, text, bucket, why)
-                          : bucket_policy_parse_identity(arena, text, why);
+    return bucket != nullptr ? bucket_policy_parse(arena, text, bucket, why)
+                             : bucket_policy_parse_identity(arena, text, why);
 }
 
 /* The next object at or after `c`, which is outside the strings of valid JSON.
@@ -156,7 +156,7 @@ static int fail_in_statement(struct arena *arena,
             break;
         }
         if (parse_policy(arena, document_print(arena, single, 0), bucket,
-                         &why) == NULL) {
+                         &why) == nullptr) {
             const char *text = arena_copy(arena, start, (size_t)error.position);
 
             return fail_in(document, start + (find_word(text, why.text) - text),
@@ -172,11 +172,11 @@ const struct bucket_policy *document_to_policy(struct arena *arena,
 {
     struct errmsg why = { "a policy must be JSON" };
     const struct bucket_policy *policy =
-        document->json != NULL
+        document->json != nullptr
             ? parse_policy(arena, document->text, bucket, &why)
-            : NULL;
+            : nullptr;
 
-    if (policy == NULL) {
+    if (policy == nullptr) {
         int rc = json_is_object(document->json)
                      ? fail_in_statement(arena, document, bucket, why.text)
                      : fail_at(document, 0, why.text);
@@ -235,12 +235,12 @@ static const char *find_variable(const char *text)
             return c;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 bool document_is_inline(const char *text)
 {
-    return strchr("{[<", text[0]) != NULL;
+    return strchr("{[<", text[0]) != nullptr;
 }
 
 int document_load(struct arena *arena,
@@ -252,8 +252,8 @@ int document_load(struct arena *arena,
     const char *variable;
     json_error_t error;
 
-    *document =
-        (struct document){ file, file->path, value->line, value->text, NULL };
+    *document = (struct document){ file, file->path, value->line, value->text,
+                                   nullptr };
     if (!document_is_inline(value->text) &&
         read_text(arena, value, document) != 0) {
         return -EINVAL;
@@ -262,7 +262,7 @@ int document_load(struct arena *arena,
         return fail_at(document, 0, "the document has more than 2 MiB");
     }
     variable = find_variable(document->text);
-    if (variable != NULL) {
+    if (variable != nullptr) {
         return fail_in(document, variable,
                        "the document has a variable that nothing has expanded");
     }
@@ -271,7 +271,7 @@ int document_load(struct arena *arena,
     }
     document->text = replace_blanks(arena, document->text);
     document->json = json_loads(document->text, JSON_REJECT_DUPLICATES, &error);
-    if (document->json == NULL) {
+    if (document->json == nullptr) {
         return fail_at(document, error.line > 0 ? (unsigned)error.line - 1 : 0,
                        arena_printf(arena, "invalid JSON: %s", error.text));
     }
@@ -286,22 +286,22 @@ int document_load_policy(struct arena *arena,
 {
     struct document *document = ret_document;
     int rc = document_load(arena, file, value, document);
-    json_t *outer = rc == 0 ? document->json : NULL;
+    json_t *outer = rc == 0 ? document->json : nullptr;
     const char *text = json_string_value(json_object_get(outer, "Policy"));
     json_t *inner = json_object_get(outer, "PolicyDocument");
 
-    if (inner == NULL) {
+    if (inner == nullptr) {
         inner = json_object_get(json_object_get(outer, "PolicyVersion"),
                                 "Document");
     }
-    if (json_object_get(outer, "Statement") != NULL) {
+    if (json_object_get(outer, "Statement") != nullptr) {
         return rc;
     }
-    if (text != NULL) {
-        inner = json_loads(text, JSON_REJECT_DUPLICATES, NULL);
-        inner = inner != NULL ? document_keep(arena, inner) : NULL;
+    if (text != nullptr) {
+        inner = json_loads(text, JSON_REJECT_DUPLICATES, nullptr);
+        inner = inner != nullptr ? document_keep(arena, inner) : nullptr;
     }
-    if (inner != NULL) {
+    if (inner != nullptr) {
         document->json = inner;
         document->text = document_print(arena, inner, 0);
     }
@@ -348,7 +348,7 @@ static const char *write_value(struct xml_writer *xml,
                                const char *name,
                                json_t *json)
 {
-    const char *invalid = NULL;
+    const char *invalid = nullptr;
 
     if (xml->depth + 1 >= XML_WRITER_DEPTH_MAX || name[0] == '\0' ||
         name[strspn(name, LETTERS)] != '\0' || !has_right_type(name, json)) {
@@ -370,7 +370,7 @@ static bool may_be_empty(const char *name, const json_t *parent)
     static const char *const lists[] = { "Transitions",
                                          "NoncurrentVersionTransitions",
                                          "AllowedHeaders", "ExposeHeaders",
-                                         NULL };
+                                         nullptr };
 
     return text_is_among(name, lists) ||
            (strcmp(name, "Tags") == 0 && json_object_size(parent) > 1);
@@ -398,12 +398,12 @@ static const char *write_members(struct xml_writer *xml, json_t *object)
             const char *invalid = write_value(
                 xml, arena_copy(arena, name, length), json_array_get(items, i));
 
-            if (invalid != NULL) {
+            if (invalid != nullptr) {
                 return invalid;
             }
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 int document_to_xml(struct s3_request *request,
@@ -415,12 +415,12 @@ int document_to_xml(struct s3_request *request,
     struct xml_writer xml;
     enum s3_error error;
 
-    if (document->json != NULL) {
+    if (document->json != nullptr) {
         const char *invalid;
 
         xml_begin(&xml, request->arena, root_name);
         invalid = write_members(&xml, document->json);
-        if (invalid != NULL) {
+        if (invalid != nullptr) {
             return document_fail(
                 document,
                 arena_printf(
@@ -433,7 +433,7 @@ int document_to_xml(struct s3_request *request,
     }
     text += strspn(text, " \t\n");
     *ret_root = xml_parse(request->arena, text, strlen(text), root_name);
-    if (*ret_root == NULL) {
+    if (*ret_root == nullptr) {
         return fail_at(document, 0,
                        arena_printf(request->arena, "expected a well-formed %s",
                                     root_name));

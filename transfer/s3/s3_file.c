@@ -15,7 +15,7 @@
 
 static int keep_value(const struct setting_input *input);
 
-#define KEY(name) SETTING_OTHER(name, keep_value, "VALUE", NULL, NULL)
+#define KEY(name) SETTING_OTHER(name, keep_value, "VALUE", nullptr, nullptr)
 
 static const struct setting policy_rows[] = { KEY("document") };
 static const struct setting user_rows[] = {
@@ -52,7 +52,7 @@ const struct s3_section *s3_file_find(const struct s3_file *file,
 {
     const struct s3_section *section = file->sections;
 
-    while (section != NULL &&
+    while (section != nullptr &&
            (section->kind != kind || strcmp(section->name, name) != 0)) {
         section = section->next;
     }
@@ -64,7 +64,7 @@ const struct s3_value *s3_file_get(const struct s3_section *section,
 {
     const struct s3_value *value = section->values;
 
-    while (value != NULL && strcmp(value->key, key) != 0) {
+    while (value != nullptr && strcmp(value->key, key) != 0) {
         value = value->next;
     }
     return value;
@@ -74,7 +74,7 @@ const char *s3_file_resolve(struct s3_file *file, const struct s3_value *value)
 {
     const char *slash = strrchr(file->path, '/');
 
-    if (slash == NULL || value->text[0] == '/' ||
+    if (slash == nullptr || value->text[0] == '/' ||
         text_starts_with(file->path, "/dev/")) {
         return value->text;
     }
@@ -106,7 +106,7 @@ static const char *name_defect(enum s3_kind kind, const char *name)
     switch (kind) {
     case S3_KIND_KEY:
         return access_key_is_importable(name)
-                   ? NULL
+                   ? nullptr
                    : "must have 3 to 64 letters, digits and characters of -_.@";
     case S3_KIND_BUCKET:
         return bucket_name_defect(name);
@@ -118,7 +118,7 @@ static const char *name_defect(enum s3_kind kind, const char *name)
     case S3_KIND_USER:
         break;
     }
-    return role_is_name(name) ? NULL : NAME_RULE;
+    return role_is_name(name) ? nullptr : NAME_RULE;
 }
 
 static int add_section(struct s3_file *file,
@@ -131,11 +131,11 @@ static int add_section(struct s3_file *file,
         s3_file_find(file, wanted.kind, wanted.name);
     struct s3_section *section;
 
-    if (defect != NULL) {
+    if (defect != nullptr) {
         errmsg_set(msg, "the %sname '%s' %s", kind, wanted.name, defect);
         return -EINVAL;
     }
-    if (first != NULL) {
+    if (first != nullptr) {
         errmsg_set(msg, "the %s'%s' is already in line %u", kind, wanted.name,
                    first->line);
         return -EINVAL;
@@ -147,7 +147,7 @@ static int add_section(struct s3_file *file,
     }
     section = ARENA_NEW(&file->arena, struct s3_section, 1);
     *section = wanted;
-    *(file->last != NULL ? &file->last->next : &file->sections) = section;
+    *(file->last != nullptr ? &file->last->next : &file->sections) = section;
     file->last = section;
     return 0;
 }
@@ -156,7 +156,7 @@ static void add_value(struct s3_file *file, struct s3_value wanted)
 {
     struct s3_value *value = ARENA_NEW(&file->arena, struct s3_value, 1);
 
-    assert(file->last != NULL);
+    assert(file->last != nullptr);
     *value = wanted;
     value->next = file->last->values;
     file->last->values = value;
@@ -197,7 +197,7 @@ static int split_key(struct s3_file *file, const struct s3_section *user)
 {
     const struct s3_value *id = s3_file_get(user, "access_key");
 
-    if (id != NULL) {
+    if (id != nullptr) {
         struct s3_section key = { .kind = S3_KIND_KEY,
                                   .name = id->text,
                                   .line = id->line };
@@ -209,12 +209,12 @@ static int split_key(struct s3_file *file, const struct s3_section *user)
                                            .text = user->name,
                                            .line = id->line });
     }
-    for (const struct s3_value *value = user->values; value != NULL;
+    for (const struct s3_value *value = user->values; value != nullptr;
          value = value->next) {
         if (!text_starts_with(value->key, "secret_key")) {
             continue;
         }
-        if (id == NULL) {
+        if (id == nullptr) {
             return s3_file_fail(file, value->line, "%s needs an access_key",
                                 value->key);
         }
@@ -235,7 +235,7 @@ int s3_file_read(struct s3_file *file)
     int rc = config_read(file->path, &format, file, file->msg);
 
     for (const struct s3_section *section = file->sections;
-         section != NULL && rc == 0; section = section->next) {
+         section != nullptr && rc == 0; section = section->next) {
         rc = section->kind == S3_KIND_USER ? split_key(file, section) : 0;
     }
     return rc;

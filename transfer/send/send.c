@@ -56,7 +56,7 @@ static struct stream_header make_header(const struct sender *sender)
 
     (void)snprintf(header.name, sizeof header.name, "%s", snapshot->name);
     (void)snprintf(header.path, sizeof header.path, "%s", config->path);
-    if (config->base != NULL) {
+    if (config->base != nullptr) {
         header.base_origin =
             send_origin(config->base, config->base_root != 0 ? config->base_root
                                                              : config->root);
@@ -70,7 +70,7 @@ static int take_token(struct sender *sender, const struct stream_header *header)
 {
     const struct send_config *config = sender->config;
 
-    if (config->resume != NULL) {
+    if (config->resume != nullptr) {
         if (config->resume->origin != header->origin ||
             config->resume->base_origin != header->base_origin) {
             return refuse_token(sender);
@@ -86,10 +86,10 @@ static int find_start(struct sender *sender)
     uint64_t numbering = sender->plan.numbering;
     int rc = 0;
 
-    if (config->mark != NULL) {
+    if (config->mark != nullptr) {
         rc = stream_writer_continue(sender->writer, config->mark, numbering,
                                     &sender->start);
-    } else if (config->resume != NULL && config->resume->numbering != 0 &&
+    } else if (config->resume != nullptr && config->resume->numbering != 0 &&
                config->resume->numbering != numbering) {
         rc = refuse_token(sender);
     }
@@ -103,12 +103,12 @@ static int check_plan(struct sender *sender)
     const struct send_config *config = sender->config;
     const char *fault = stream_plan_check(&sender->plan);
 
-    if (fault != NULL) {
+    if (fault != nullptr) {
         errmsg_set(sender->msg, "cannot send %s@%s: %s", config->path,
                    config->snapshot->name, fault);
         return -E2BIG;
     }
-    if (sender->plan.has_encrypted_files && config->key == NULL &&
+    if (sender->plan.has_encrypted_files && config->key == nullptr &&
         !config->allows_plaintext) {
         errmsg_set(sender->msg,
                    "%s@%s has encrypted files: give --key-file to encrypt the "
@@ -121,7 +121,7 @@ static int check_plan(struct sender *sender)
 
 static int write_stream(struct sender *sender)
 {
-    bool is_continued = sender->config->mark != NULL;
+    bool is_continued = sender->config->mark != nullptr;
     const struct stream_header header = make_header(sender);
     int rc = take_token(sender, &header);
 
@@ -162,9 +162,9 @@ int send_stream(const struct send_config *config,
     struct sender sender = { .config = config, .msg = msg };
     int rc;
 
-    assert(config->mark == NULL || config->resume == NULL);
+    assert(config->mark == nullptr || config->resume == nullptr);
     *ret_totals = (struct send_totals){ 0 };
-    if (config->base != NULL &&
+    if (config->base != nullptr &&
         config->base->number >= config->snapshot->number) {
         errmsg_set(msg, "the snapshot %s is not older than %s",
                    config->base->name, config->snapshot->name);
@@ -180,7 +180,7 @@ int send_stream(const struct send_config *config,
         errmsg_set(msg, "cannot send %s@%s: %s", config->path,
                    config->snapshot->name, diff_error_text(rc));
     }
-    if (config->progress != NULL) {
+    if (config->progress != nullptr) {
         progress_clear(config->progress);
     }
     ret_totals->contents = sender.meter.done;

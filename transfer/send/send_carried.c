@@ -42,8 +42,8 @@ static int add_name(struct diff *diff,
 {
     struct tree *goal = &diff->trees[DIFF_GOAL];
     struct diff_name name = { .inode = inode };
-    struct tree_node *parent = NULL;
-    struct tree_node *file = NULL;
+    struct tree_node *parent = nullptr;
+    struct tree_node *file = nullptr;
     int rc = tree_want(goal, found->parent->ino, &parent);
 
     rc = rc != 0 ? rc : tree_want(goal, inode->ino, &file);
@@ -51,10 +51,10 @@ static int add_name(struct diff *diff,
                  : tree_add_name(file, parent, wire_text(found->text),
                                  &name.in[DIFF_GOAL]);
     if (rc != 0 || SEARCH(diff->names, n_changed, by_goal,
-                          .in[DIFF_GOAL] = name.in[DIFF_GOAL]) != NULL) {
+                          .in[DIFF_GOAL] = name.in[DIFF_GOAL]) != nullptr) {
         return rc;
     }
-    if (diff_get_inode(diff, parent->ino, S_IFDIR) == NULL ||
+    if (diff_get_inode(diff, parent->ino, S_IFDIR) == nullptr ||
         ARRAY_GROW(&diff->names, diff->n_names) != 0) {
         return -ENOMEM;
     }
@@ -71,11 +71,11 @@ static int add_file(struct diff *diff,
     struct diff_inode *inode = diff_get_inode(diff, file->ino, S_IFREG);
     int rc = 0;
 
-    if (inode == NULL) {
+    if (inode == nullptr) {
         return -ENOMEM;
     }
     inode->has_other_attr = true;
-    for (const struct tree_name *name = file->names; rc == 0 && name != NULL;
+    for (const struct tree_name *name = file->names; rc == 0 && name != nullptr;
          name = name->next) {
         rc = add_name(diff, n_changed, inode, name);
     }
@@ -90,7 +90,7 @@ static int add_files(struct diff *diff, struct tree *located)
     struct tree_node **files = calloc(n, sizeof(void *));
     int rc;
 
-    if (files == NULL) {
+    if (files == nullptr) {
         return -ENOMEM;
     }
     memcpy(files, located->wanted + 1, n * sizeof(void *));
@@ -133,7 +133,7 @@ int send_add_locks(const struct sender *sender, struct diff *diff)
     struct tree located;
     int rc;
 
-    if (config->base == NULL || !config->snapshot->has_locks) {
+    if (config->base == nullptr || !config->snapshot->has_locks) {
         return 0;
     }
     rc = tree_init(&located, bulk_meta(config->client),
@@ -166,7 +166,7 @@ static int pack(const Gabion__Carried *carried, ProtobufCBinaryData *bytes)
         return -E2BIG;
     }
     bytes->data = malloc(size);
-    if (bytes->data == NULL) {
+    if (bytes->data == nullptr) {
         return -ENOMEM;
     }
     bytes->len = gabion__carried__pack(carried, bytes->data);
@@ -184,7 +184,7 @@ static bool sees_all_users(struct client *client, const struct cluster_map *map)
         return true;
     }
     entry = cluster_map_client(map, role.id);
-    return entry != NULL && entry->confines.is_read_only &&
+    return entry != nullptr && entry->confines.is_read_only &&
            entry->confines.path[0] == '\0' &&
            entry->confines.squash == GABION__SQUASH__SQUASH_NONE;
 }
@@ -203,7 +203,7 @@ static int pack_root(const struct send_config *config,
                  : -EACCES;
 
     carried.is_of_root = true;
-    carried.has_locks_of_base = config->base != NULL &&
+    carried.has_locks_of_base = config->base != nullptr &&
                                 config->base->origin != 0 &&
                                 config->base->has_locks;
     carry_users_read(map, &arena, &carried);
@@ -237,7 +237,7 @@ int send_carried(const struct sender *sender,
     Gabion__Retention lock;
     uint32_t anchor;
 
-    if (!is_root && info->retention == NULL) {
+    if (!is_root && info->retention == nullptr) {
         return 0;
     }
     if (is_root) {

@@ -184,7 +184,7 @@ static int leave_out(struct sender *sender,
                    why.text);
         return -EIO;
     }
-    if (config->progress != NULL) {
+    if (config->progress != nullptr) {
         progress_clear(config->progress);
     }
     flockfile(stderr);
@@ -197,7 +197,7 @@ static int leave_out(struct sender *sender,
     sender->n_unreadable++;
     stream_frame_add(
         frame, &(struct stream_record){ .kind = STREAM_LOST, .node = node });
-    return config->note_unreadable != NULL
+    return config->note_unreadable != nullptr
                ? config->note_unreadable(config->sink.context,
                                          sender->inodes[node].ino, sender->msg)
                : 0;
@@ -221,7 +221,8 @@ static int write_job(struct sender *sender, struct job *job)
 
         job->n_read = 1;
         if (!sender->inodes[part->node].is_unreadable &&
-            (rc = stream_writer_put(sender->writer, &job->frame, NULL)) == 0) {
+            (rc = stream_writer_put(sender->writer, &job->frame, nullptr)) ==
+                0) {
             rc = send_frame(sender, part, is_damaged ? 1 : job->n_parts - first,
                             &job->frame, &job->n_read);
             if (rc == -EIO && is_damaged) {
@@ -264,7 +265,7 @@ static int end_job(struct window *window, struct job *job)
     rc = write_job(sender, job);
     window->size -= job->amount.size;
     meter_add(&sender->meter, job->amount);
-    if (rc == 0 && sender->config->pace != NULL) {
+    if (rc == 0 && sender->config->pace != nullptr) {
         sender->config->pace(sender->config->sink.context, &sender->meter);
     }
     return rc;
@@ -298,10 +299,10 @@ static int run_window(struct window *window, struct thread_pool *pool)
 int send_contents(struct sender *sender)
 {
     struct window *window = calloc(1, sizeof *window);
-    struct thread_pool *pool = NULL;
+    struct thread_pool *pool = nullptr;
     int rc;
 
-    if (window == NULL) {
+    if (window == nullptr) {
         return -ENOMEM;
     }
     window->sender = sender;
@@ -311,7 +312,7 @@ int send_contents(struct sender *sender)
     }
     window->cursor.position = sender->start;
     window->cursor.is_in_node =
-        sender->config->mark != NULL && sender->start.offset > 0;
+        sender->config->mark != nullptr && sender->start.offset > 0;
     for (size_t i = 0; i < WINDOW_JOBS; i++) {
         window->jobs[i].base.run = run_job;
         window->jobs[i].window = window;

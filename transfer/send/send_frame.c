@@ -36,10 +36,10 @@ static uint64_t end_of(const Gabion__Extent *extent)
 
 static int take_page(struct filling *filling, Gabion__InodeInfo *info)
 {
-    gabion__get_layout_reply__free_unpacked(filling->page, NULL);
+    gabion__get_layout_reply__free_unpacked(filling->page, nullptr);
     filling->page = info->layout;
     filling->extent = 0;
-    info->layout = NULL;
+    info->layout = nullptr;
     return -info->error;
 }
 
@@ -48,7 +48,7 @@ static bool seek_page(struct filling *filling, uint64_t offset)
 {
     const Gabion__GetLayoutReply *page = filling->page;
 
-    if (page == NULL) {
+    if (page == nullptr) {
         return false;
     }
     while (filling->extent < page->n_extent &&
@@ -215,7 +215,7 @@ static int add_parts(struct filling *filling,
             rc = add_range(filling, parts[i].node, parts[i].range);
         }
     }
-    gabion__get_layout_reply__free_unpacked(filling->page, NULL);
+    gabion__get_layout_reply__free_unpacked(filling->page, nullptr);
     inspect_reader_close(&reader);
     inspect_clear(&all);
     return rc;

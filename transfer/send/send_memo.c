@@ -18,11 +18,11 @@ static bool find_path(uint64_t origin, char ret_path[PATH_MAX])
     const char *base = secure_getenv("XDG_STATE_HOME");
     const char *below = "";
 
-    if (base == NULL || *base != '/') {
+    if (base == nullptr || *base != '/') {
         base = geteuid() == 0 ? "/var/lib" : secure_getenv("HOME");
         below = geteuid() == 0 ? "" : "/.local/state";
     }
-    return base != NULL &&
+    return base != nullptr &&
            snprintf(ret_path, PATH_MAX, "%s%s/gabion/unreadable/%016" PRIx64,
                     base, below, origin) < PATH_MAX;
 }
@@ -36,7 +36,7 @@ int send_memo_add(uint64_t origin, uint64_t ino)
     if (!find_path(origin, path)) {
         return -ENOENT;
     }
-    for (char *end = strchr(path + 1, '/'); end != NULL;
+    for (char *end = strchr(path + 1, '/'); end != nullptr;
          end = strchr(end + 1, '/')) {
         *end = '\0';
         (void)mkdir(path, 0755);
@@ -55,16 +55,16 @@ int send_memo_add(uint64_t origin, uint64_t ino)
 int send_memo_read(uint64_t origin, uint64_t **ret_inos, size_t *ret_n)
 {
     char text[PATH_MAX];
-    FILE *file = find_path(origin, text) ? fopen(text, "re") : NULL;
+    FILE *file = find_path(origin, text) ? fopen(text, "re") : nullptr;
     int rc = 0;
 
-    *ret_inos = NULL;
+    *ret_inos = nullptr;
     *ret_n = 0;
-    if (file == NULL) {
+    if (file == nullptr) {
         return 0;
     }
-    while (rc == 0 && fgets(text, sizeof text, file) != NULL) {
-        uint64_t ino = strtoull(text, NULL, 10);
+    while (rc == 0 && fgets(text, sizeof text, file) != nullptr) {
+        uint64_t ino = strtoull(text, nullptr, 10);
 
         if (ino != 0 && (rc = ARRAY_GROW(ret_inos, *ret_n)) == 0) {
             (*ret_inos)[(*ret_n)++] = ino;

@@ -47,18 +47,18 @@ static const struct diff_name *find_names(const struct diff *diff,
         high++;
     }
     *ret_n = high - low;
-    return high > low ? &diff->names[low] : NULL;
+    return high > low ? &diff->names[low] : nullptr;
 }
 
 /* The name that does not depend on the order of replies, or NULL. */
 static const struct tree_name *least_name(const struct tree *tree, uint64_t ino)
 {
     const struct tree_node *node = tree_find(tree, ino);
-    const struct tree_name *least = NULL;
+    const struct tree_name *least = nullptr;
 
-    for (const struct tree_name *name = node != NULL ? node->names : NULL;
-         name != NULL; name = name->next) {
-        if (least == NULL || name->parent->ino < least->parent->ino) {
+    for (const struct tree_name *name = node != nullptr ? node->names : nullptr;
+         name != nullptr; name = name->next) {
+        if (least == nullptr || name->parent->ino < least->parent->ino) {
             least = name;
         }
     }
@@ -71,18 +71,18 @@ static const struct tree_name *find_locator(const struct diff *diff,
                                             const struct diff_inode *inode)
 {
     bool has_name[DIFF_SIDES] = { false, false };
-    const struct tree_name *name = NULL;
+    const struct tree_name *name = nullptr;
     size_t n;
     const struct diff_name *names = find_names(diff, inode->ino, &n);
 
-    for (size_t i = 0; names != NULL && i < n; i++) {
-        has_name[DIFF_SOURCE] |= names[i].in[DIFF_SOURCE] != NULL;
-        has_name[DIFF_GOAL] |= names[i].in[DIFF_GOAL] != NULL;
+    for (size_t i = 0; names != nullptr && i < n; i++) {
+        has_name[DIFF_SOURCE] |= names[i].in[DIFF_SOURCE] != nullptr;
+        has_name[DIFF_GOAL] |= names[i].in[DIFF_GOAL] != nullptr;
     }
     if (!has_name[DIFF_SOURCE] && !inode->is_new) {
         name = least_name(&diff->trees[DIFF_SOURCE], inode->ino);
     }
-    if (name == NULL && !has_name[DIFF_GOAL] &&
+    if (name == nullptr && !has_name[DIFF_GOAL] &&
         (n == 0 || has_contents(inode))) {
         name = least_name(&diff->trees[DIFF_GOAL], inode->ino);
     }
@@ -93,8 +93,8 @@ static const struct tree_name *find_locator(const struct diff *diff,
 
 static int add_inode(struct sender *sender, const struct diff_inode *inode)
 {
-    int rc =
-        inode != NULL ? ARRAY_GROW(&sender->inodes, sender->n_inodes) : -ENOMEM;
+    int rc = inode != nullptr ? ARRAY_GROW(&sender->inodes, sender->n_inodes)
+                              : -ENOMEM;
 
     if (rc == 0) {
         sender->inodes[sender->n_inodes++] = (struct send_inode){
@@ -110,7 +110,7 @@ static int add_parent(struct sender *sender,
                       struct diff *diff,
                       const struct tree_name *name)
 {
-    return name != NULL && diff_find(diff, name->parent->ino) == NULL
+    return name != nullptr && diff_find(diff, name->parent->ino) == nullptr
                ? add_inode(sender,
                            diff_get_inode(diff, name->parent->ino, S_IFDIR))
                : 0;
@@ -151,7 +151,7 @@ uint32_t send_node_of(const struct sender *sender, uint64_t ino)
             : SEARCH(sender->inodes + 1, sender->n_inodes - 1, by_ino,
                      .ino = ino);
 
-    return found != NULL ? (uint32_t)(found - sender->inodes) : UINT32_MAX;
+    return found != nullptr ? (uint32_t)(found - sender->inodes) : UINT32_MAX;
 }
 
 /* --------------------------------------------------------- nodes and names */
@@ -160,17 +160,17 @@ static int add_name(struct sender *sender, const struct diff_name *from)
 {
     struct stream_name name = {
         .stays = from->in[DIFF_SOURCE] == from->in[DIFF_GOAL],
-        .is_replaced = from->is_replaced && from->in[DIFF_SOURCE] != NULL,
+        .is_replaced = from->is_replaced && from->in[DIFF_SOURCE] != nullptr,
     };
 
     for (enum diff_side side = 0; side < DIFF_SIDES; side++) {
         const struct tree_name *place = from->in[side];
 
-        if (place != NULL) {
+        if (place != nullptr) {
             name.parent[side] = send_node_of(sender, place->parent->ino);
             name.text[side] =
                 stream_plan_keep(&sender->plan, wire_text(place->text));
-            if (name.text[side] == NULL) {
+            if (name.text[side] == nullptr) {
                 return -ENOMEM;
             }
         }
@@ -195,10 +195,10 @@ static int add_node(struct sender *sender,
     const struct diff_name *names = find_names(diff, ino, &n);
     int rc = stream_plan_add_node(&sender->plan, node);
 
-    for (size_t i = 0; rc == 0 && names != NULL && i < n; i++) {
+    for (size_t i = 0; rc == 0 && names != nullptr && i < n; i++) {
         rc = add_name(sender, &names[i]);
     }
-    if (rc == 0 && locator != NULL) {
+    if (rc == 0 && locator != nullptr) {
         rc =
             add_name(sender, &(struct diff_name){ .in = { locator, locator } });
     }
@@ -213,7 +213,7 @@ static int add_resent_file(struct diff *diff, uint64_t ino)
     const struct tree *goal = &diff->trees[DIFF_GOAL];
     struct snapshot_inode found = { goal->snapshot, { .ino = ino } };
     struct diff_inode *inode;
-    int rc = tree_find(goal, ino) != NULL
+    int rc = tree_find(goal, ino) != nullptr
                  ? snapshot_find_attr(goal->meta, &found)
                  : 0;
 
@@ -221,7 +221,7 @@ static int add_resent_file(struct diff *diff, uint64_t ino)
         return rc;
     }
     inode = diff_get_inode(diff, ino, S_IFREG);
-    if (inode == NULL) {
+    if (inode == nullptr) {
         return -ENOMEM;
     }
     inode->has_other_data = true;
@@ -268,7 +268,7 @@ int send_plan(struct sender *sender)
     int rc;
 
     sender->plan.numbering = config->snapshot->id;
-    if (config->base != NULL) {
+    if (config->base != nullptr) {
         roots[DIFF_SOURCE] = (struct diff_root){
             config->base->number,
             config->base_root != 0 ? config->base_root : config->root, S_IFDIR

@@ -100,7 +100,7 @@ static int read_attrs(void *context, size_t first, size_t n)
     survey->sender->is_near |=
         inspection.n > 0 && clock_mono_ms() - start_ms < NEAR_MS;
     survey->n_done += n;
-    if (config->progress != NULL) {
+    if (config->progress != nullptr) {
         progress_show(config->progress, survey->n_done, sender->n_inodes,
                       "reading attributes");
     }
@@ -191,7 +191,7 @@ static int read_target(struct survey *survey, size_t node)
     sender->plan.nodes[node].target =
         stream_plan_keep(&sender->plan, wire_text(target));
     (void)pthread_mutex_unlock(&survey->lock);
-    return sender->plan.nodes[node].target != NULL ? 0 : -ENOMEM;
+    return sender->plan.nodes[node].target != nullptr ? 0 : -ENOMEM;
 }
 
 static int read_details(void *context, size_t index)

@@ -49,14 +49,14 @@ static int compare_with_live(const struct command_run *run,
                       "gabion: cannot delete the temporary snapshot %s: %s\n",
                       now->name, why.text);
     }
-    gabion__snapshot__free_unpacked(now, NULL);
+    gabion__snapshot__free_unpacked(now, nullptr);
     return rc;
 }
 
 int command_diff(const struct command_run *run)
 {
     const struct tree_call *call = run->call;
-    size_t last = call->operands[1] != NULL;
+    size_t last = call->operands[1] != nullptr;
     struct command_version versions[DIFF_SIDES];
     const char *paths[] = { versions[0].live.path, versions[last].live.path };
     struct read_hold hold = { .run = run, .command = "diff" };

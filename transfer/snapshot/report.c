@@ -38,7 +38,7 @@ static int add_line(struct report *report,
     struct line *line;
 
     report->counts.n[change]++;
-    if (report->roots == NULL) {
+    if (report->roots == nullptr) {
         return 0;
     }
     if (ARRAY_GROW(&report->lines, report->n_lines) != 0) {
@@ -55,8 +55,8 @@ static int add_line(struct report *report,
         line->old_path =
             tree_name_path(name->in[DIFF_SOURCE], report->roots[DIFF_SOURCE]);
     }
-    return line->path != NULL &&
-                   (change != REPORT_RENAMED || line->old_path != NULL)
+    return line->path != nullptr &&
+                   (change != REPORT_RENAMED || line->old_path != nullptr)
                ? 0
                : -ENOMEM;
 }
@@ -71,8 +71,8 @@ static int add_modified(struct report *report,
 
     do {
         rc = add_line(report, REPORT_MODIFIED, &name);
-    } while (rc == 0 && name.in[DIFF_GOAL] != NULL &&
-             (name.in[DIFF_GOAL] = name.in[DIFF_GOAL]->next) != NULL);
+    } while (rc == 0 && name.in[DIFF_GOAL] != nullptr &&
+             (name.in[DIFF_GOAL] = name.in[DIFF_GOAL]->next) != nullptr);
     return rc;
 }
 
@@ -84,12 +84,12 @@ static int add_lines(struct report *report, const struct diff *diff)
     for (size_t i = 0; rc == 0 && i < diff->n_names; i++) {
         const struct diff_name *name = &diff->names[i];
         enum report_change change =
-            name->in[DIFF_GOAL] != NULL ? REPORT_RENAMED : REPORT_REMOVED;
+            name->in[DIFF_GOAL] != nullptr ? REPORT_RENAMED : REPORT_REMOVED;
 
         if (!name->is_reused) {
-            rc = add_line(report,
-                          name->in[DIFF_SOURCE] != NULL ? change : REPORT_ADDED,
-                          name);
+            rc = add_line(
+                report,
+                name->in[DIFF_SOURCE] != nullptr ? change : REPORT_ADDED, name);
         }
     }
     HASH_TABLE_FOR_EACH (link, &diff->inodes) {
@@ -137,7 +137,7 @@ static void print_field(const char *path, uint32_t type, FILE *file)
 static void print_text(const struct line *line, FILE *file)
 {
     (void)fputc("-+RM"[line->change], file);
-    if (line->old_path != NULL) {
+    if (line->old_path != nullptr) {
         print_field(line->old_path, line->type, file);
     }
     print_field(line->path, line->type, file);
@@ -155,13 +155,13 @@ static int print_json(const struct report *report, FILE *file)
             type_text(line->type), "path", json_text(line->path));
         char *text;
 
-        if (line->old_path != NULL) {
+        if (line->old_path != nullptr) {
             json_put(&change, "old_path", json_text(line->old_path));
         } else if (line->change == REPORT_MODIFIED) {
             json_put(&change, "data", json_boolean(line->has_other_data));
         }
         text = json_format(change);
-        if (text == NULL) {
+        if (text == nullptr) {
             return -ENOMEM;
         }
         (void)fprintf(file, "%s%s", i > 0 ? "," : "", text);

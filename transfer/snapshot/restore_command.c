@@ -48,8 +48,8 @@ static void print_json(const struct restoration *work)
     json_put(&result, "path", json_text(work->target.path));
     json_put(&result, "snapshot", json_text(work->version.name));
     json_put(&result, "previous_snapshot",
-             work->before != NULL ? json_text(work->before->name)
-                                  : json_null());
+             work->before != nullptr ? json_text(work->before->name)
+                                     : json_null());
     for (enum report_change change = 0; change < REPORT_CHANGES; change++) {
         json_put(&result, report_change_names[change],
                  json_uint(work->counts.n[change]));
@@ -69,11 +69,11 @@ static void print_json(const struct restoration *work)
 
 static void print_text(const struct restoration *work)
 {
-    (void)fputs(work->before != NULL ? "rolled back " : "restored ", stdout);
+    (void)fputs(work->before != nullptr ? "rolled back " : "restored ", stdout);
     path_print(work->target.path, stdout);
     (void)putchar(':');
     for (enum report_change change = 0; change < REPORT_CHANGES; change++) {
-        if (work->before != NULL || change == REPORT_ADDED) {
+        if (work->before != nullptr || change == REPORT_ADDED) {
             (void)printf(" %" PRIu64 " %s,", work->counts.n[change],
                          report_change_names[change]);
         }
@@ -83,7 +83,7 @@ static void print_text(const struct restoration *work)
         (void)printf(", %s copied from another volume",
                      size_text(work->totals.copied_size).text);
     }
-    if (work->before != NULL) {
+    if (work->before != nullptr) {
         (void)fputs("\nthe previous state is kept as ", stdout);
         path_print(work->target.path, stdout);
         (void)printf("@%s", work->before->name);
@@ -116,7 +116,7 @@ static void describe_failure(const struct restoration *work, const char *why)
 {
     struct errmsg *msg = work->run->msg;
 
-    if (work->before != NULL) {
+    if (work->before != nullptr) {
         errmsg_set(msg,
                    "the rollback is incomplete: %s; run it again, or roll back "
                    "to the snapshot %s",
@@ -157,7 +157,7 @@ static int compare_and_apply(struct restoration *work, struct client *client)
         .problems = stderr,
         .msg = &why,
         .progress = work->run->progress,
-        .rollback = work->is_rollback ? &call : NULL,
+        .rollback = work->is_rollback ? &call : nullptr,
     };
     bool is_refused = false;
     int rc;
@@ -165,7 +165,7 @@ static int compare_and_apply(struct restoration *work, struct client *client)
     call.rpc = work->run->cluster.rpc;
     (void)snprintf(work->temporary, sizeof work->temporary,
                    TEMPORARY_OF_RESTORE "%016" PRIx64, random_id());
-    if (work->before != NULL) {
+    if (work->before != nullptr) {
         roots[DIFF_SOURCE] =
             (struct diff_root){ work->before->number, target->ino, S_IFDIR };
     }
@@ -178,7 +178,7 @@ static int compare_and_apply(struct restoration *work, struct client *client)
         rc = apply_diff(&config, &work->totals);
         work->counts = report_count(&diff); /* without what it has reused */
     }
-    if (rc == -EXDEV && work->before != NULL) {
+    if (rc == -EXDEV && work->before != nullptr) {
         rc = diff_keep_nothing(&diff, roots, config.progress);
         rc = rc != 0 ? rc : apply_diff(&config, &work->totals);
     }
@@ -212,11 +212,11 @@ static int connect_to_top(const struct command_run *run,
 static int restore(struct restoration *work)
 {
     const struct command_run *run = work->run;
-    struct client *client = NULL;
+    struct client *client = nullptr;
     struct read_hold hold = {
         .run = run,
         .command = work->is_rollback ? "rollback" : "restore",
-        .path = work->is_rollback ? work->target.path : NULL
+        .path = work->is_rollback ? work->target.path : nullptr
     };
     int rc = read_hold_add(&hold, work->version.root.snapshot);
 
@@ -275,13 +275,13 @@ static int check_target(const struct restoration *work)
         const char *slash =
             strchr(target->path + target->directory_length + 1, '/');
 
-        if (slash != NULL) {
+        if (slash != nullptr) {
             errmsg_set(work->run->msg,
                        "the directory %.*s does not exist in the Gabion "
                        "filesystem",
                        (int)(slash - target->path), target->path);
         }
-        return slash != NULL ? -ENOENT : check_parent(work);
+        return slash != nullptr ? -ENOENT : check_parent(work);
     }
     rc = snapshot_find_attr(work->run->meta, &live);
     if (rc != 0) {
@@ -343,6 +343,6 @@ int command_rollback(const struct command_run *run)
     if (rc == 0) {
         rc = restore(&work);
     }
-    gabion__snapshot__free_unpacked(work.before, NULL);
+    gabion__snapshot__free_unpacked(work.before, nullptr);
     return rc;
 }

@@ -55,11 +55,11 @@ static int open_parent(struct store *store, const char *name, bool creates)
     char folder[NAME_MAX + 1] = ".";
     int fd;
 
-    if (slash != NULL) {
+    if (slash != nullptr) {
         (void)snprintf(folder, sizeof folder, "%.*s", (int)(slash - name),
                        name);
     }
-    if (slash != NULL && creates) {
+    if (slash != nullptr && creates) {
         int rc = mkdirat(top_of(store), folder, 0700) == 0 || errno == EEXIST
                      ? sync_folder(top_of(store))
                      : -errno;
@@ -204,8 +204,8 @@ static const char *next_entry(DIR *dir, struct stat *ret_status)
 
         errno = 0;
         entry = readdir(dir); // NOLINT(concurrency-mt-unsafe): a private stream
-        if (entry == NULL) {
-            return NULL;
+        if (entry == nullptr) {
+            return nullptr;
         }
         if (strcmp(entry->d_name, ".") == 0 ||
             strcmp(entry->d_name, "..") == 0) {
@@ -222,7 +222,7 @@ static const char *next_entry(DIR *dir, struct stat *ret_status)
             return entry->d_name;
         }
         if (errno != ENOENT) {
-            return NULL;
+            return nullptr;
         }
     }
 }
@@ -244,11 +244,11 @@ static int list_folder(struct store *store,
                                : describe(store, "list", folder, -errno, msg);
     }
     dir = fdopendir(fd);
-    if (dir == NULL) {
+    if (dir == nullptr) {
         (void)close(fd);
         return -ENOMEM;
     }
-    while (rc == 0 && (name = next_entry(dir, &status)) != NULL) {
+    while (rc == 0 && (name = next_entry(dir, &status)) != nullptr) {
         rc = visit(context, name, (uint64_t)status.st_size);
     }
     if (rc == 0) {
@@ -280,7 +280,7 @@ static int remove_file(struct store *store,
 
     if (dir >= 0) {
         rc = remove_entry(dir, store_last_component(name));
-        if (rc == 0 && strchr(name, '/') == NULL) {
+        if (rc == 0 && strchr(name, '/') == nullptr) {
             rc = sync_folder(dir);
         }
         (void)close(dir);
@@ -305,8 +305,8 @@ static int open_top(struct folder_store *folder,
     if (config->creates && !is_new && errno != EEXIST) {
         return -errno;
     }
-    folder->store.location = realpath(config->location, NULL);
-    if (folder->store.location == NULL) {
+    folder->store.location = realpath(config->location, nullptr);
+    if (folder->store.location == nullptr) {
         return -errno;
     }
     folder->fd = open(folder->store.location, OPEN_FOLDER);
@@ -324,7 +324,7 @@ int folder_store_new(const struct store_config *config,
     struct folder_store *folder = malloc(sizeof *folder);
     int rc;
 
-    if (folder == NULL) {
+    if (folder == nullptr) {
         return -ENOMEM;
     }
     folder->store = (struct store){ .put = put_file,

@@ -13,7 +13,7 @@
 /* Keep the first value of a setting that is not empty. */
 static int offer(char **field, const char *value, struct errmsg *msg)
 {
-    if (*field != NULL || value == NULL || *value == '\0') {
+    if (*field != nullptr || value == nullptr || *value == '\0') {
         return 0;
     }
     for (const char *c = value; *c != '\0'; c++) {
@@ -23,7 +23,7 @@ static int offer(char **field, const char *value, struct errmsg *msg)
         }
     }
     *field = strdup(value);
-    return *field != NULL ? 0 : -ENOMEM;
+    return *field != nullptr ? 0 : -ENOMEM;
 }
 
 static int set_first(const struct setting_input *input)
@@ -33,7 +33,7 @@ static int set_first(const struct setting_input *input)
 
 #define SETTING_TARGET struct s3_access
 #define KEY(key, index) \
-    SETTING_TEXT(key, values[index], set_first, "TEXT", NULL, NULL)
+    SETTING_TEXT(key, values[index], set_first, "TEXT", nullptr, nullptr)
 
 /* The variables of the environment are also keys without a section. */
 static const struct setting variables[] = {
@@ -71,13 +71,13 @@ static int gather(struct s3_access *access,
                                           .ignores_unknown = true,
                                           .has_long_values = true };
     char **region = &access->values[S3_SETTING_REGION];
-    size_t first = config->credentials != NULL ? N_SECRET_KEYS : 0;
+    size_t first = config->credentials != nullptr ? N_SECRET_KEYS : 0;
     int rc = offer(&access->values[S3_SETTING_ENDPOINT], config->endpoint, msg);
 
     if (rc == 0) {
         rc = offer(region, config->region, msg);
     }
-    if (rc == 0 && config->credentials != NULL) {
+    if (rc == 0 && config->credentials != nullptr) {
         rc = config_read(config->credentials, &format, access, msg);
     }
     for (size_t i = first; rc == 0 && i < environment.n_rows; i++) {
@@ -98,17 +98,17 @@ int s3_access_init(struct s3_access *access,
     if (rc != 0) {
         return rc;
     }
-    if (access->values[S3_SETTING_ENDPOINT] == NULL) {
+    if (access->values[S3_SETTING_ENDPOINT] == nullptr) {
         errmsg_set(msg, "no S3 server is specified: use --endpoint URL, or set "
                         "AWS_ENDPOINT_URL");
         return -EINVAL;
     }
-    if (access->values[S3_SETTING_ACCESS_KEY] == NULL ||
-        access->values[S3_SETTING_SECRET_KEY] == NULL) {
+    if (access->values[S3_SETTING_ACCESS_KEY] == nullptr ||
+        access->values[S3_SETTING_SECRET_KEY] == nullptr) {
         errmsg_set(msg,
                    "no S3 keys are specified: set AWS_ACCESS_KEY_ID and "
                    "AWS_SECRET_ACCESS_KEY in %s",
-                   config->credentials != NULL
+                   config->credentials != nullptr
                        ? config->credentials
                        : "the environment, or in the file of --credentials");
         return -EINVAL;
@@ -127,14 +127,15 @@ bool s3_access_renew(struct s3_access *access)
     struct stat status;
 
     /* A pipe can be read only once. */
-    if (access->file != NULL && stat(access->file, &status) == 0 &&
-        S_ISREG(status.st_mode) && s3_access_init(&fresh, &config, NULL) == 0) {
+    if (access->file != nullptr && stat(access->file, &status) == 0 &&
+        S_ISREG(status.st_mode) &&
+        s3_access_init(&fresh, &config, nullptr) == 0) {
         for (size_t i = 0; i < N_SECRET_KEYS; i++) {
             char *old = access->values[i];
             char *value = fresh.values[i];
 
-            has_changed |=
-                strcmp(old != NULL ? old : "", value != NULL ? value : "") != 0;
+            has_changed |= strcmp(old != nullptr ? old : "",
+                                  value != nullptr ? value : "") != 0;
             access->values[i] = value;
             fresh.values[i] = old;
         }
@@ -146,10 +147,10 @@ bool s3_access_renew(struct s3_access *access)
 void s3_access_close(struct s3_access *access)
 {
     for (size_t i = 0; i < S3_SETTINGS; i++) {
-        if (access->values[i] != NULL) {
+        if (access->values[i] != nullptr) {
             explicit_bzero(access->values[i], strlen(access->values[i]));
         }
         free(access->values[i]);
-        access->values[i] = NULL;
+        access->values[i] = nullptr;
     }
 }

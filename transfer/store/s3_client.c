@@ -97,17 +97,17 @@ static const char *path_of(const char *url)
 static int hash_request(struct exchange *exchange, char *ret_text)
 {
     char *names = exchange->signed_headers;
-    char *text = NULL;
+    char *text = nullptr;
     size_t size = 0;
     FILE *file = open_memstream(&text, &size);
     int rc;
 
-    if (file == NULL) {
+    if (file == nullptr) {
         return -ENOMEM;
     }
     (void)fprintf(file, "%s\n%s\n%s\n", exchange->call->method,
                   path_of(exchange->target->url), exchange->call->query);
-    for (const struct curl_slist *header = exchange->headers; header != NULL;
+    for (const struct curl_slist *header = exchange->headers; header != nullptr;
          header = header->next) {
         size_t length = strlen(names);
 
@@ -117,8 +117,8 @@ static int hash_request(struct exchange *exchange, char *ret_text)
                        (int)strcspn(header->data, ":"), header->data);
     }
     (void)fprintf(file, "\n%s\n%s", names, exchange->body_hash);
-    rc = fclose(file) == 0 && text != NULL ? hash_text(text, size, ret_text)
-                                           : -ENOMEM;
+    rc = fclose(file) == 0 && text != nullptr ? hash_text(text, size, ret_text)
+                                              : -ENOMEM;
     free(text);
     return rc;
 }
@@ -169,7 +169,7 @@ static int sign(struct exchange *exchange, char *ret_signature)
 PRINTF_LIKE(2, 3)
 static void add_header(struct exchange *exchange, const char *format, ...)
 {
-    struct curl_slist *longer = NULL;
+    struct curl_slist *longer = nullptr;
     va_list arguments;
     char *line;
 
@@ -179,7 +179,7 @@ static void add_header(struct exchange *exchange, const char *format, ...)
         free(line);
     }
     va_end(arguments);
-    if (longer != NULL) {
+    if (longer != nullptr) {
         exchange->headers = longer;
     } else {
         exchange->rc = -ENOMEM;
@@ -199,7 +199,7 @@ static void add_headers(struct exchange *exchange)
     (void)strftime(exchange->date, sizeof exchange->date, "%Y%m%dT%H%M%SZ",
                    &parts);
     exchange->rc = hash_text(call->body, call->body_size, exchange->body_hash);
-    if (exchange->rc == 0 && call->body != NULL) {
+    if (exchange->rc == 0 && call->body != nullptr) {
         uint8_t md5[DIGEST_MD5_SIZE] = { 0 }; /* object lock requires it */
 
         exchange->rc =
@@ -212,14 +212,14 @@ static void add_headers(struct exchange *exchange)
     if (call->is_exclusive) {
         add_header(exchange, "if-none-match:*");
     }
-    if (call->range != NULL) {
+    if (call->range != nullptr) {
         add_header(exchange, "range:bytes=%" PRIu64 "-%" PRIu64,
                    call->range->offset,
                    call->range->offset + call->range->size - 1);
     }
     add_header(exchange, "x-amz-content-sha256:%s", exchange->body_hash);
     add_header(exchange, "x-amz-date:%s", exchange->date);
-    if (values[S3_SETTING_TOKEN] != NULL) {
+    if (values[S3_SETTING_TOKEN] != nullptr) {
         add_header(exchange, "x-amz-security-token:%s",
                    values[S3_SETTING_TOKEN]);
     }
@@ -260,7 +260,7 @@ static int on_progress(void *context,
     (void)received;
     (void)to_send;
     (void)sent;
-    return client->is_interrupted != NULL && client->is_interrupted();
+    return client->is_interrupted != nullptr && client->is_interrupted();
 }
 
 /* The file of trusted authorities; NULL: libcurl's default. */
@@ -268,7 +268,7 @@ static const char *find_ca_file(const struct s3_client *client)
 {
     const char *chosen = client->access.values[S3_SETTING_CA_FILE];
 
-    return chosen != NULL
+    return chosen != nullptr
                ? chosen
                : ca_bundle_find(curl_version_info(CURLVERSION_NOW)->cainfo);
 }
@@ -284,7 +284,7 @@ static CURLcode perform(struct exchange *exchange, const char *url)
         curl_easy_setopt(curl, CURLOPT_CUSTOMREQUEST, call->method) !=
             CURLE_OK ||
         curl_easy_setopt(curl, CURLOPT_USERAGENT, "gabion") != CURLE_OK ||
-        (ca_file != NULL &&
+        (ca_file != nullptr &&
          curl_easy_setopt(curl, CURLOPT_CAINFO, ca_file) != CURLE_OK)) {
         return CURLE_OUT_OF_MEMORY;
     }
@@ -300,7 +300,7 @@ static CURLcode perform(struct exchange *exchange, const char *url)
     (void)curl_easy_setopt(curl, CURLOPT_XFERINFOFUNCTION, on_progress);
     (void)curl_easy_setopt(curl, CURLOPT_XFERINFODATA, exchange->client);
     (void)curl_easy_setopt(curl, CURLOPT_NOPROGRESS, 0L);
-    if (call->body != NULL) {
+    if (call->body != nullptr) {
         (void)curl_easy_setopt(curl, CURLOPT_POSTFIELDSIZE_LARGE,
                                (curl_off_t)call->body_size);
         (void)curl_easy_setopt(curl, CURLOPT_POSTFIELDS, call->body);
@@ -360,7 +360,7 @@ static const char *reply_header(struct s3_client *client, const char *name)
 
 static bool adopt_server_time(struct s3_client *client)
 {
-    time_t then = curl_getdate(reply_header(client, "Date"), NULL);
+    time_t then = curl_getdate(reply_header(client, "Date"), nullptr);
 
     if (then > 0) {
         client->skew_s = then - clock_real_s();
@@ -380,13 +380,13 @@ static int redirect(struct exchange *exchange, struct errmsg *msg)
     struct target *target = exchange->target;
     char path[PATH_MAX];
     char encoded[ENCODING_PERCENT_SIZE(PATH_MAX)];
-    const char *location = NULL;
+    const char *location = nullptr;
     const char *rest;
     char *url;
 
     (void)curl_easy_getinfo(exchange->client->curl, CURLINFO_REDIRECT_URL,
                             &location);
-    if (location == NULL || strlen(location) >= sizeof path) {
+    if (location == nullptr || strlen(location) >= sizeof path) {
         return -EREMOTEIO;
     }
     if (!has_scheme(location, "https://") &&
@@ -464,7 +464,7 @@ static int check_reply(struct exchange *exchange, struct errmsg *msg)
     int rc;
 
     (void)curl_easy_getinfo(client->curl, CURLINFO_RESPONSE_CODE, &status);
-    if (call->range != NULL && (status == 206 || status == 416)) {
+    if (call->range != nullptr && (status == 206 || status == 416)) {
         call->reply->size = status == 206 ? call->reply->size : 0;
         return 0;
     }
@@ -477,7 +477,7 @@ static int check_reply(struct exchange *exchange, struct errmsg *msg)
     }
     if (status / 100 == 2 && (rc != 0 || *code == '\0')) {
         client->server = SERVER_FOUND;
-        if (call->range != NULL) {
+        if (call->range != nullptr) {
             call->range->offset = 0;
         }
         return call->reply->size > call->reply_size_max ? -EFBIG : 0;
@@ -571,7 +571,7 @@ int s3_client_call(struct s3_client *client,
             (client->server == SERVER_FOUND ? RETRY_MS : SHORT_RETRY_MS);
         if (backoff_wait(&backoff) != 0) {
             client->server = SERVER_FAILING;
-            rc = client->is_interrupted != NULL && client->is_interrupted()
+            rc = client->is_interrupted != nullptr && client->is_interrupted()
                      ? -EINTR
                      : rc;
             break;
@@ -600,12 +600,13 @@ static int locate_bucket(struct s3_client *client,
     }
     if ((!has_scheme(endpoint, "https://") &&
          !has_scheme(endpoint, "http://")) ||
-        strpbrk(endpoint, "@?# ") != NULL || strstr(endpoint, "///") != NULL) {
+        strpbrk(endpoint, "@?# ") != nullptr ||
+        strstr(endpoint, "///") != nullptr) {
         errmsg_set(msg, "invalid S3 endpoint: write https://HOST[:PORT] or "
                         "http://HOST[:PORT]");
         return -EINVAL;
     }
-    rc = field != NULL
+    rc = field != nullptr
              ? asprintf(&url, "%.*s%s%s", (int)(field - endpoint), endpoint,
                         bucket, field + strlen(BUCKET_FIELD))
              : asprintf(&url, "%s/%s", endpoint, bucket);
@@ -634,14 +635,15 @@ int s3_client_new(const struct store_config *config,
     struct s3_client *client = calloc(1, sizeof *client);
     int rc;
 
-    if (client == NULL || curl_global_init(CURL_GLOBAL_DEFAULT) != CURLE_OK) {
+    if (client == nullptr ||
+        curl_global_init(CURL_GLOBAL_DEFAULT) != CURLE_OK) {
         free(client);
         return -ENOMEM;
     }
     client->is_interrupted = config->is_interrupted;
     client->curl = curl_easy_init();
-    rc = client->curl != NULL ? s3_access_init(&client->access, config, msg)
-                              : -ENOMEM;
+    rc = client->curl != nullptr ? s3_access_init(&client->access, config, msg)
+                                 : -ENOMEM;
     if (rc == 0) {
         rc = locate_bucket(client, bucket, msg);
     }
@@ -655,7 +657,7 @@ int s3_client_new(const struct store_config *config,
 
 void s3_client_free(struct s3_client *client)
 {
-    if (client != NULL) {
+    if (client != nullptr) {
         curl_easy_cleanup(client->curl);
         curl_global_cleanup();
         s3_access_close(&client->access);

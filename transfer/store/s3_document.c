@@ -35,7 +35,7 @@ static void on_start(void *context, const char *name, const char **attributes)
     (void)attributes;
     reader->text.size = 0;
     if ((size_t)snprintf(reader->path + length, room, "/%s",
-                         colon != NULL ? colon + 1 : name) >= room) {
+                         colon != nullptr ? colon + 1 : name) >= room) {
         stop_if(reader, -EPROTO);
     }
 }
@@ -70,12 +70,12 @@ int s3_document_read(const struct store_buffer *document,
                      s3_element_cb *visit,
                      void *context)
 {
-    struct reader reader = { .parser = XML_ParserCreate(NULL),
+    struct reader reader = { .parser = XML_ParserCreate(nullptr),
                              .visit = visit,
                              .context = context };
 
     assert(document->size <= INT_MAX);
-    if (reader.parser == NULL) {
+    if (reader.parser == nullptr) {
         return -ENOMEM;
     }
     XML_SetUserData(reader.parser, &reader);

@@ -51,7 +51,7 @@ static int call_object(struct store *store,
     encoding_to_percent(key, true, path);
     call.path = path;
     call.query = "";
-    if (call.reply == NULL) {
+    if (call.reply == nullptr) {
         call.reply = &ignored;
         call.reply_size_max = DOCUMENT_SIZE_MAX;
     }
@@ -98,7 +98,7 @@ static int compare_object(struct store *store,
                           size_t size)
 {
     struct store_buffer stored = { 0 };
-    int rc = get_object(store, name, size, &stored, NULL);
+    int rc = get_object(store, name, size, &stored, nullptr);
 
     if (rc == -EFBIG ||
         (rc == 0 && (stored.size != size ||
@@ -127,7 +127,7 @@ static int put_object(struct store *store,
 
     if (rc == -EACCES && !call.is_exclusive) {
         call.is_exclusive = true;
-        s3->needs_condition = call_object(store, name, call, NULL) == 0;
+        s3->needs_condition = call_object(store, name, call, nullptr) == 0;
         rc = s3->needs_condition ? 0 : rc;
     }
     if (rc == -EACCES || rc == -EEXIST) {
@@ -198,7 +198,7 @@ static int take_element(void *context, const char *path, const char *text)
         strcmp(path, "/CommonPrefixes/Prefix") == 0) {
         (void)snprintf(listing->key, sizeof listing->key, "%s", text);
     } else if (strcmp(path, "/Contents/Size") == 0) {
-        listing->size = strtoull(text, NULL, 10);
+        listing->size = strtoull(text, nullptr, 10);
     } else if (strcmp(path, "/Contents") == 0 ||
                strcmp(path, "/CommonPrefixes") == 0) {
         rc = *listing->key != '\0' ? pass_entry(listing) : 0;
@@ -329,7 +329,7 @@ int s3_store_new(const struct store_config *config,
     const char *end;
     int rc;
 
-    if (s3 == NULL) {
+    if (s3 == nullptr) {
         return -ENOMEM;
     }
     s3->store = (struct store){ .put = put_object,
@@ -354,7 +354,7 @@ int s3_store_new(const struct store_config *config,
         return rc;
     }
     s3->store.access_key = strdup(s3_client_access_key(s3->client));
-    if (s3->store.access_key == NULL) {
+    if (s3->store.access_key == nullptr) {
         return -ENOMEM;
     }
     return s3_store_address(config->location, s3_client_endpoint(s3->client),

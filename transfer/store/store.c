@@ -30,7 +30,7 @@ const char *store_last_component(const char *name)
 {
     const char *slash = strrchr(name, '/');
 
-    return slash != NULL ? slash + 1 : name;
+    return slash != nullptr ? slash + 1 : name;
 }
 
 static bool is_bucket(const char *location)
@@ -43,18 +43,18 @@ int store_connect(const struct store_config *config,
                   struct errmsg *msg)
 {
     const char *location = config->location;
-    struct store *store = NULL;
+    struct store *store = nullptr;
     int rc = -EINVAL;
 
     if (is_bucket(location)) {
         rc = s3_store_new(config, &store, msg);
-    } else if (*location == '\0' || strstr(location, "://") != NULL) {
+    } else if (*location == '\0' || strstr(location, "://") != nullptr) {
         errmsg_set(msg,
                    "'%s' is neither a folder nor s3://BUCKET/PREFIX: give a "
                    "server's URL with --endpoint",
                    location);
-    } else if (config->endpoint != NULL || config->region != NULL ||
-               config->credentials != NULL) {
+    } else if (config->endpoint != nullptr || config->region != nullptr ||
+               config->credentials != nullptr) {
         errmsg_set(msg,
                    "--endpoint, --region and --credentials need "
                    "s3://BUCKET/PREFIX, but '%s' is a folder",
@@ -74,7 +74,7 @@ int store_connect(const struct store_config *config,
 static int resolve_existing(const char *path, char **ret_address)
 {
     size_t end = strlen(path);
-    char *known = NULL;
+    char *known = nullptr;
     size_t length;
     int rc;
 
@@ -85,14 +85,14 @@ static int resolve_existing(const char *path, char **ret_address)
         if (length == end || length == 0 || path[length - 1] == '/') {
             char *start = length > 0 ? strndup(path, length) : strdup(".");
 
-            known = start != NULL ? realpath(start, NULL) : NULL;
+            known = start != nullptr ? realpath(start, nullptr) : nullptr;
             free(start);
         }
-        if (known != NULL || length == 0) {
+        if (known != nullptr || length == 0) {
             break;
         }
     }
-    if (known == NULL) {
+    if (known == nullptr) {
         return -ENOENT;
     }
     rc = asprintf(ret_address, "%s%s%.*s", known,
@@ -127,7 +127,7 @@ static bool expand_link(const char *path, char ret_path[PATH_MAX])
 static int find_folder_address(const char *path, char **ret_address)
 {
     char expanded[PATH_MAX];
-    char *address = NULL;
+    char *address = nullptr;
     int rc = resolve_existing(path, &address);
 
     for (unsigned i = 0;
@@ -147,10 +147,10 @@ int store_find_address(const struct store_config *config, char **ret_address)
 
     if (is_bucket(location)) {
         return s3_store_address(
-            location, config->endpoint != NULL ? config->endpoint : "",
-            ret_address, NULL);
+            location, config->endpoint != nullptr ? config->endpoint : "",
+            ret_address, nullptr);
     }
-    return *location != '\0' && strstr(location, "://") == NULL
+    return *location != '\0' && strstr(location, "://") == nullptr
                ? find_folder_address(location, ret_address)
                : -EINVAL;
 }
@@ -174,7 +174,7 @@ bool store_is_file_error(int rc)
 
 void store_disconnect(struct store *store)
 {
-    if (store != NULL) {
+    if (store != nullptr) {
         free(store->location);
         free(store->address);
         free(store->access_key);

@@ -94,7 +94,7 @@ void store_disconnect(struct store *store); /* NULL is allowed */
 /* What identifies the store: "PATH" or "s3://BUCKET/PREFIX at URL". */
 static inline const char *store_address(const struct store *store)
 {
-    return store->address != NULL ? store->address : store->location;
+    return store->address != nullptr ? store->address : store->location;
 }
 
 /* The address of a store that may not exist, or whose keys are missing. It has

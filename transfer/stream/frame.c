@@ -118,7 +118,7 @@ const char *frame_check_head(const struct frame_chain *chain,
         ((flags & FRAME_LAST) != 0) != (plain_size == 0)) {
         return "a frame has invalid flags";
     }
-    return NULL;
+    return nullptr;
 }
 
 bool frame_is_intact(const struct frame_head *head)
@@ -130,7 +130,7 @@ bool frame_is_intact(const struct frame_head *head)
     }
     chain = (struct frame_chain){ .sequence = le32toh(head->sequence) };
     memcpy(chain.link, head->link, sizeof chain.link);
-    return frame_check_head(&chain, head) == NULL;
+    return frame_check_head(&chain, head) == nullptr;
 }
 
 /* A CRC is linear. The difference of the two checksums is therefore that of the
@@ -138,7 +138,7 @@ bool frame_is_intact(const struct frame_head *head)
 bool frame_repair(void *data, size_t size, uint32_t *crc)
 {
     uint32_t syndrome = le32toh(*crc) ^ checksum_crc32c(data, size);
-    uint8_t *wrong = NULL;
+    uint8_t *wrong = nullptr;
     uint32_t change = 0;
 
     for (unsigned i = 0; syndrome != 0 && i < sizeof *crc; i++) {
@@ -154,17 +154,17 @@ bool frame_repair(void *data, size_t size, uint32_t *crc)
                            : syndrome << 1;
         }
         if (syndrome <= UINT8_MAX) {
-            if (wrong != NULL) {
+            if (wrong != nullptr) {
                 return false;
             }
             wrong = (uint8_t *)data + i;
             change = syndrome;
         }
     }
-    if (wrong != NULL) {
+    if (wrong != nullptr) {
         *wrong ^= (uint8_t)change;
     }
-    return wrong != NULL;
+    return wrong != nullptr;
 }
 
 /* Adopt the former key if it opens this frame. The trial works on a copy,
@@ -177,7 +177,7 @@ static int try_former_key(struct frame_chain *chain,
     uint8_t *copy = malloc(size + 1);
     int rc;
 
-    if (copy == NULL) {
+    if (copy == nullptr) {
         return -ENOMEM;
     }
     memcpy(copy, payload, size);
@@ -227,11 +227,11 @@ int frame_open(struct frame_chain *chain,
 static size_t compress_all(uint8_t *bytes, size_t size)
 {
     uint8_t *packed = malloc(size);
-    size_t result = packed != NULL ? ZSTD_compress(packed, size, bytes, size,
-                                                   COMPRESSION_LEVEL)
-                                   : size;
+    size_t result = packed != nullptr ? ZSTD_compress(packed, size, bytes, size,
+                                                      COMPRESSION_LEVEL)
+                                      : size;
 
-    if (packed != NULL && ZSTD_isError(result) == 0 &&
+    if (packed != nullptr && ZSTD_isError(result) == 0 &&
         result < size - size / 64) {
         memcpy(bytes, packed, result);
         size = result;

@@ -103,12 +103,12 @@ static int read_head(struct frame_reader *reader)
         tolerate(reader, "the checksum of a frame's head has corrected a byte");
     }
     fault = frame_check_head(&reader->chain, head);
-    if (fault == NULL && le32toh(head->flags) != FRAME_SPARE &&
+    if (fault == nullptr && le32toh(head->flags) != FRAME_SPARE &&
         frame_has(head, FRAME_ENCRYPTED) != reader->is_encrypted) {
         fault = "a frame is not encrypted as the header specifies";
     }
-    reader->has_head = fault == NULL;
-    return fault != NULL ? frame_reader_refuse(reader, "damaged", fault) : 0;
+    reader->has_head = fault == nullptr;
+    return fault != nullptr ? frame_reader_refuse(reader, "damaged", fault) : 0;
 }
 
 static int open_payload(struct frame_reader *reader)

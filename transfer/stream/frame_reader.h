@@ -37,7 +37,7 @@ void frame_reader_close(struct frame_reader *reader);
 
 static inline bool frame_reader_is_stored(const struct frame_reader *reader)
 {
-    return reader->storage.read != NULL;
+    return reader->storage.read != nullptr;
 }
 
 /* Describe a fault of the current frame, and return -EBADMSG. */

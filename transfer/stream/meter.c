@@ -65,7 +65,7 @@ void meter_add(struct meter *meter, struct meter_amount amount)
         meter->older = meter->newer;
         meter->newer = (struct meter_sample){ meter->done, now_ms };
     }
-    if (meter->progress != NULL && meter->progress->file != NULL &&
+    if (meter->progress != nullptr && meter->progress->file != nullptr &&
         now_ms >= meter->progress->next_ms) {
         progress_show(meter->progress, work_of(meter->done),
                       work_of(meter->total),

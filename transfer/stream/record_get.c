@@ -19,10 +19,10 @@
 
 static bool require(struct record_input *input, bool holds, const char *fault)
 {
-    if (!holds && input->fault == NULL) {
+    if (!holds && input->fault == nullptr) {
         input->fault = fault;
     }
-    return input->fault == NULL;
+    return input->fault == nullptr;
 }
 
 static uint64_t get_number(struct record_input *input, uint64_t max)
@@ -66,7 +66,7 @@ static ProtobufCBinaryData get_text(struct record_input *input, size_t max)
 {
     ProtobufCBinaryData text = get_bytes(input, max);
 
-    (void)require(input, memchr(text.data, '\0', text.len) == NULL,
+    (void)require(input, memchr(text.data, '\0', text.len) == nullptr,
                   "a name contains a NUL");
     return text;
 }
@@ -95,7 +95,8 @@ void record_get_header(struct record_input *input,
     ret_header->version = input->size > 0 ? get_u32(input, STREAM_VERSION) : 1;
     err_sanitize(ret_header->base_name);
     err_sanitize(ret_header->path);
-    (void)require(input, snapshot_check_name("", ret_header->name, NULL) == 0,
+    (void)require(input,
+                  snapshot_check_name("", ret_header->name, nullptr) == 0,
                   "the name of the snapshot is invalid");
     (void)require(input,
                   ret_header->origin != 0 &&
@@ -125,7 +126,7 @@ static int get_node(struct record_input *input, struct stream_plan *plan)
     (void)require(input, plan->n_nodes <= plan->n_names + 1,
                   "a file has no name");
     if (target.len > 0 &&
-        (node.target = stream_plan_keep(plan, target)) == NULL) {
+        (node.target = stream_plan_keep(plan, target)) == nullptr) {
         return -ENOMEM;
     }
     return stream_plan_add_node(plan, node);
@@ -143,7 +144,7 @@ static int get_name(struct record_input *input, struct stream_plan *plan)
             name.parent[side] = get_u32(input, STREAM_NAMES_MAX);
             name.text[side] =
                 stream_plan_keep(plan, get_text(input, NAME_LENGTH_MAX));
-            if (name.text[side] == NULL) {
+            if (name.text[side] == nullptr) {
                 return -ENOMEM;
             }
         }

@@ -20,7 +20,7 @@ void record_put_raw(struct stream_frame *frame, const void *data, size_t size)
         frame->has_failed = true;
         return;
     }
-    if (data != NULL) {
+    if (data != nullptr) {
         memcpy(frame->bytes + start, data, size);
     }
     frame->size = start + size;
@@ -76,7 +76,7 @@ void record_put_node(struct stream_frame *frame, const struct stream_node *node)
                           (node->is_encrypted ? RECORD_NODE_IS_ENCRYPTED : 0u));
     put_number(frame, node->slot);
     put_number(frame, node->rdev);
-    put_bytes(frame, wire_text(node->target != NULL ? node->target : ""));
+    put_bytes(frame, wire_text(node->target != nullptr ? node->target : ""));
 }
 
 void record_put_name(struct stream_frame *frame, const struct stream_name *name)
@@ -84,7 +84,7 @@ void record_put_name(struct stream_frame *frame, const struct stream_name *name)
     unsigned flags = name->is_replaced ? RECORD_NAME_IS_REPLACED : 0;
 
     for (enum stream_side side = 0; side < STREAM_SIDES; side++) {
-        flags |= name->text[side] != NULL ? 1u << side : 0;
+        flags |= name->text[side] != nullptr ? 1u << side : 0;
     }
     if (name->stays) {
         flags = RECORD_NAME_STAYS | 1u << STREAM_BASE;
@@ -92,7 +92,7 @@ void record_put_name(struct stream_frame *frame, const struct stream_name *name)
     put_number(frame, RECORD_NAME);
     put_number(frame, flags);
     for (enum stream_side side = 0; side < STREAM_SIDES; side++) {
-        if (name->text[side] != NULL && (flags & 1u << side) != 0) {
+        if (name->text[side] != nullptr && (flags & 1u << side) != 0) {
             put_number(frame, name->parent[side]);
             put_bytes(frame, wire_text(name->text[side]));
         }

@@ -26,7 +26,7 @@ static int await(const struct stream_file *file, short events)
     struct pollfd wanted = { .fd = file->fd, .events = events };
 
     do {
-        if (file->is_interrupted != NULL && file->is_interrupted()) {
+        if (file->is_interrupted != nullptr && file->is_interrupted()) {
             return -EINTR;
         }
     } while (poll(&wanted, 1, POLL_MS) <= 0);
@@ -173,11 +173,11 @@ int stream_file_read_key(const char *path,
     FILE *file = fopen(path, "re");
     int rc = -errno;
 
-    if (file != NULL) {
+    if (file != nullptr) {
         char bytes[KEY_SIZE_MAX + 1];
         size_t size;
 
-        (void)setvbuf(file, NULL, _IONBF, 0);
+        (void)setvbuf(file, nullptr, _IONBF, 0);
         size = fread(bytes, 1, sizeof bytes, file);
         rc = ferror(file) != 0 ? -errno : derive_key(bytes, size, ret_key);
         explicit_bzero(bytes, sizeof bytes);

@@ -47,10 +47,10 @@ const char *stream_plan_keep(struct stream_plan *plan, ProtobufCBinaryData text)
     char *copy;
 
     assert(text.len < PATH_MAX);
-    if (texts == NULL || texts->size + text.len >= sizeof texts->bytes) {
+    if (texts == nullptr || texts->size + text.len >= sizeof texts->bytes) {
         texts = calloc(1, sizeof *texts);
-        if (texts == NULL) {
-            return NULL;
+        if (texts == nullptr) {
+            return nullptr;
         }
         texts->older = plan->texts;
         plan->texts = texts;
@@ -62,7 +62,7 @@ const char *stream_plan_keep(struct stream_plan *plan, ProtobufCBinaryData text)
 
 void stream_plan_close(struct stream_plan *plan)
 {
-    while (plan->texts != NULL) {
+    while (plan->texts != nullptr) {
         struct stream_texts *texts = plan->texts;
 
         plan->texts = texts->older;
@@ -80,11 +80,11 @@ const struct stream_name *stream_plan_name(const struct stream_plan *plan,
     size_t first = plan->nodes[node].first_name;
 
     for (size_t i = first; i < first + plan->nodes[node].n_names; i++) {
-        if (plan->names[i].text[side] != NULL) {
+        if (plan->names[i].text[side] != nullptr) {
             return &plan->names[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 struct stream_path stream_plan_path(const struct stream_plan *plan,
@@ -95,7 +95,7 @@ struct stream_path stream_plan_path(const struct stream_plan *plan,
     struct stream_path path = { "." };
     size_t size = 0; /* with the NUL */
 
-    while (name != NULL) {
+    while (name != nullptr) {
         const char *text = name->text[side];
         size_t length = strlen(text);
 
@@ -103,7 +103,7 @@ struct stream_path stream_plan_path(const struct stream_plan *plan,
         if (size + length + sizeof ".../" > sizeof path.text) {
             text = "...";
             length = strlen(text);
-            name = NULL;
+            name = nullptr;
         }
         memmove(path.text + length + 1, path.text, size);
         memcpy(path.text, text, length);
@@ -124,18 +124,20 @@ static const char *check_node(const struct stream_plan *plan, size_t index)
         !S_ISBLK(type) && !S_ISFIFO(type) && !S_ISSOCK(type)) {
         return "a file has an unknown type";
     }
-    if ((node->target != NULL) != (node->is_new && S_ISLNK(type))) {
+    if ((node->target != nullptr) != (node->is_new && S_ISLNK(type))) {
         return "the target of a symbolic link is missing or misplaced";
     }
     if (node->n_names > (S_ISDIR(type) ? 1 : 2 * LINKS_MAX)) {
         return "a file or directory has too many names";
     }
-    if (node->is_new != (stream_plan_name(plan, index, STREAM_BASE) == NULL) ||
-        (node->has_contents ? stream_plan_name(plan, index, STREAM_GOAL) == NULL
-                            : node->is_new)) {
+    if (node->is_new !=
+            (stream_plan_name(plan, index, STREAM_BASE) == nullptr) ||
+        (node->has_contents
+             ? stream_plan_name(plan, index, STREAM_GOAL) == nullptr
+             : node->is_new)) {
         return "a file lacks its name or its attributes";
     }
-    return NULL;
+    return nullptr;
 }
 
 static const char *check_name(const struct stream_plan *plan,
@@ -147,18 +149,18 @@ static const char *check_name(const struct stream_plan *plan,
         uint32_t parent = name->parent[side];
         ProtobufCBinaryData text;
 
-        if (name->text[side] == NULL) {
+        if (name->text[side] == nullptr) {
             continue;
         }
         text = wire_text(name->text[side]);
-        if (validate_name(&text, NULL) != 0) {
+        if (validate_name(&text, nullptr) != 0) {
             return "a name is empty, '.' or '..', or contains a slash";
         }
         if (parent >= plan->n_nodes || !S_ISDIR(plan->nodes[parent].type) ||
-            (parent != 0 && stream_plan_name(plan, parent, side) == NULL)) {
+            (parent != 0 && stream_plan_name(plan, parent, side) == nullptr)) {
             return "the parent of a name is not a directory of the tree";
         }
-        fault = NULL;
+        fault = nullptr;
     }
     return fault;
 }
@@ -195,25 +197,25 @@ static bool set_depth(struct stream_plan *plan,
 const char *stream_plan_check(struct stream_plan *plan)
 {
     const struct stream_node *root = plan->nodes;
-    const char *fault = NULL;
+    const char *fault = nullptr;
 
     if (plan->n_nodes == 0 || !S_ISDIR(root->type) || root->is_new ||
-        !root->has_contents || root->n_names > 0 || root->target != NULL) {
+        !root->has_contents || root->n_names > 0 || root->target != nullptr) {
         return "the root is invalid";
     }
     if (plan->n_names > STREAM_NAMES_MAX) {
         return "it has too many names";
     }
-    for (size_t i = 1; fault == NULL && i < plan->n_nodes; i++) {
+    for (size_t i = 1; fault == nullptr && i < plan->n_nodes; i++) {
         fault = check_node(plan, i);
     }
-    for (size_t i = 0; fault == NULL && i < plan->n_names; i++) {
+    for (size_t i = 0; fault == nullptr && i < plan->n_names; i++) {
         fault = check_name(plan, &plan->names[i]);
     }
-    for (size_t i = 1; fault == NULL && i < plan->n_nodes; i++) {
+    for (size_t i = 1; fault == nullptr && i < plan->n_nodes; i++) {
         for (enum stream_side side = 0; side < STREAM_SIDES; side++) {
             if (S_ISDIR(plan->nodes[i].type) &&
-                stream_plan_name(plan, i, side) != NULL &&
+                stream_plan_name(plan, i, side) != nullptr &&
                 !set_depth(plan, i, side)) {
                 fault = "directories form a cycle, or exceed the depth limit "
                         "of 4096";

@@ -40,7 +40,7 @@ struct stream_reader {
 
 static int check(const struct stream_reader *reader, const char *fault)
 {
-    return fault != NULL
+    return fault != nullptr
                ? frame_reader_refuse(&reader->frames, "invalid", fault)
                : 0;
 }
@@ -176,8 +176,8 @@ static int read_spare_header(struct stream_reader *reader,
     struct frame_chain *chain = &reader->frames.chain;
     int rc = enter_spare(reader, chain->header_digest);
 
-    reader->frames.is_encrypted = key != NULL;
-    if (rc == 0 && key != NULL) {
+    reader->frames.is_encrypted = key != nullptr;
+    if (rc == 0 && key != nullptr) {
         rc = frame_chain_set_key(chain, key);
     }
     return describe_spare(reader,
@@ -238,12 +238,12 @@ static int new_reader(const struct frame_reader *frames,
     struct stream_reader *reader = calloc(1, sizeof *reader);
     int rc = -ENOMEM;
 
-    if (reader != NULL) {
+    if (reader != nullptr) {
         reader->frames = *frames;
         reader->msg = frames->msg;
         rc = read_start(reader, key);
     }
-    if (rc == 0 && key != NULL) {
+    if (rc == 0 && key != nullptr) {
         rc = set_key(reader, key);
     }
     if (rc != 0) {
@@ -274,7 +274,7 @@ int stream_reader_new_stored(struct stream_storage storage,
 
 void stream_reader_free(struct stream_reader *reader)
 {
-    if (reader != NULL) {
+    if (reader != nullptr) {
         frame_reader_close(&reader->frames);
         stream_plan_close(&reader->plan);
         free(reader);
@@ -422,12 +422,12 @@ static const char *check_order(struct stream_reader *reader,
     if (record->kind == STREAM_END) {
         return due_node(reader) < reader->plan.n_nodes
                    ? "it ends before its last file"
-                   : NULL;
+                   : nullptr;
     }
     if (record->kind == STREAM_LOST && record->node + 1 == reader->next_node &&
         is_in_file(reader)) {
         reader->end = 0;
-        return NULL;
+        return nullptr;
     }
     if (!stream_is_range(record)) {
         if (record->node != due_node(reader) ||
@@ -439,7 +439,7 @@ static const char *check_order(struct stream_reader *reader,
         reader->end = S_ISREG(reader->plan.nodes[record->node].type)
                           ? record->inode.size
                           : 0;
-        return NULL;
+        return nullptr;
     }
     if (record->node + 1 != reader->next_node ||
         record->offset < reader->offset) {
@@ -448,7 +448,7 @@ static const char *check_order(struct stream_reader *reader,
     return ckd_add(&reader->offset, record->offset, record->length) ||
                    reader->offset > reader->end
                ? "a range is outside its file"
-               : NULL;
+               : nullptr;
 }
 
 void stream_reader_select(struct stream_reader *reader, const bool *wanted)
@@ -488,7 +488,7 @@ static int fill_contents(struct stream_reader *reader)
     if (frame_has(&frames->head, FRAME_ENDS_NODE)) {
         reader->end = 0;
     }
-    if (reader->wanted != NULL) {
+    if (reader->wanted != nullptr) {
         rc = skip_unwanted(reader);
     }
     while (rc == 0 && (rc = fill_input(reader)) == -EBADMSG &&

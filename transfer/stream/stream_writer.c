@@ -73,13 +73,13 @@ int stream_writer_new(struct stream_sink sink,
 {
     struct stream_writer *writer = calloc(1, sizeof *writer);
 
-    if (writer == NULL) {
+    if (writer == nullptr) {
         return lack_memory(msg);
     }
     writer->sink = sink;
     writer->msg = msg;
-    writer->has_key = key != NULL;
-    if (key != NULL) {
+    writer->has_key = key != nullptr;
+    if (key != nullptr) {
         writer->key = *key;
     }
     *ret_writer = writer;
@@ -88,7 +88,7 @@ int stream_writer_new(struct stream_sink sink,
 
 void stream_writer_free(struct stream_writer *writer)
 {
-    if (writer != NULL) {
+    if (writer != nullptr) {
         explicit_bzero(writer, sizeof *writer);
         free(writer);
     }
@@ -106,7 +106,7 @@ static int emit(struct stream_writer *writer,
 {
     struct stream_mark mark = { "" };
 
-    if (next != NULL) {
+    if (next != nullptr) {
         struct mark_bytes bytes = { .version = htole32(writer->version),
                                     .node = htole32(next->node),
                                     .offset = htole64(next->offset),
@@ -122,7 +122,7 @@ static int emit(struct stream_writer *writer,
     }
     writer->size += size;
     return writer->sink.write(writer->sink.context, data, size,
-                              next != NULL ? &mark : NULL, writer->msg);
+                              next != nullptr ? &mark : nullptr, writer->msg);
 }
 
 /* Add what lets a reader use a frame without its neighbors. Encryption replaces
@@ -154,7 +154,8 @@ int stream_writer_put(struct stream_writer *writer,
             .flags = htole32(size < frame->plain_size ? FRAME_COMPRESSED : 0),
         };
 
-        label(writer, &head, frame->place, next != NULL && next->offset == 0);
+        label(writer, &head, frame->place,
+              next != nullptr && next->offset == 0);
         rc = frame_seal(&writer->chain, &head, frame->bytes + HEAD_SIZE);
         memcpy(frame->bytes, &head, HEAD_SIZE);
         rc = rc == 0 ? emit(writer, frame->bytes, frame->size, next)
@@ -173,7 +174,7 @@ int stream_writer_end(struct stream_writer *writer)
           writer->spare_size <= UINT32_MAX ? (uint32_t)writer->spare_size : 0,
           false);
     return frame_seal(&writer->chain, &head, &none) == 0
-               ? emit(writer, &head, sizeof head, NULL)
+               ? emit(writer, &head, sizeof head, nullptr)
                : lack_memory(writer->msg);
 }
 
@@ -196,7 +197,7 @@ static int put_header(struct stream_writer *writer,
     copy.version = writer->version;
     copy.is_encrypted = writer->has_key;
     record_put_header(&frame, &copy);
-    return stream_writer_put(writer, &frame, NULL);
+    return stream_writer_put(writer, &frame, nullptr);
 }
 
 int stream_writer_header(struct stream_writer *writer,
@@ -208,7 +209,7 @@ int stream_writer_header(struct stream_writer *writer,
     assert(writer->chain.sequence == 0);
     writer->version = STREAM_VERSION;
     prefix[FRAME_MAGIC_SIZE] = (uint8_t)writer->version;
-    rc = emit(writer, prefix, sizeof prefix, NULL);
+    rc = emit(writer, prefix, sizeof prefix, nullptr);
     if (rc == 0) {
         rc = put_header(writer, header);
     }
@@ -225,7 +226,7 @@ int stream_writer_plan(struct stream_writer *writer,
     writer->numbering = plan->numbering;
     while (node < plan->n_nodes || name < plan->n_names) {
         int rc = frame.size >= PLAN_FRAME_SIZE
-                     ? stream_writer_put(writer, &frame, NULL)
+                     ? stream_writer_put(writer, &frame, nullptr)
                      : 0;
 
         if (rc != 0) {
@@ -238,7 +239,7 @@ int stream_writer_plan(struct stream_writer *writer,
         }
     }
     record_put_plan_end(&frame, plan);
-    return stream_writer_put(writer, &frame, NULL);
+    return stream_writer_put(writer, &frame, nullptr);
 }
 
 /* The key derives from the first header's digest, which is thus not encrypted.
@@ -254,7 +255,7 @@ int stream_writer_spare(struct stream_writer *writer,
     writer->is_in_spare = true;
     record_put_raw(&frame, writer->chain.header_digest, STREAM_DIGEST_SIZE);
     writer->chain.has_key = false;
-    rc = stream_writer_put(writer, &frame, NULL);
+    rc = stream_writer_put(writer, &frame, nullptr);
     writer->chain.has_key = writer->has_key;
     if (rc == 0) {
         rc = put_header(writer, header);

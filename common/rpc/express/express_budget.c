@@ -86,7 +86,7 @@ void express_budget_return(void)
 
 const char *express_budget_count(enum express_fault fault)
 {
-    assert(fault < EXPRESS_N_FAULTS && fault_names[fault] != NULL);
+    assert(fault < EXPRESS_N_FAULTS && fault_names[fault] != nullptr);
     n_failures[fault]++;
     return fault_names[fault];
 }
@@ -100,7 +100,7 @@ void express_budget_write_metrics(FILE *page)
     for (size_t i = 0; i < EXPRESS_N_FAULTS; i++) {
         const struct metric_label label = { "reason", fault_names[i] };
 
-        if (label.value != NULL) {
+        if (label.value != nullptr) {
             metric_sample(page, FAILURES_METRIC, &label, 1,
                           (double)n_failures[i]);
         }

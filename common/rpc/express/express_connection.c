@@ -113,13 +113,13 @@ static int deliver(struct express_connection *connection,
                    const struct rpc_stream_binding *binding,
                    grpc_byte_buffer *message)
 {
-    int rc = rpc_server_authorize_stream(connection->rpc, NULL,
+    int rc = rpc_server_authorize_stream(connection->rpc, nullptr,
                                          &connection->caller, binding->method,
                                          &connection->authorized_until_ms);
 
-    if (rc == 0 && connection->stream == NULL) {
+    if (rc == 0 && connection->stream == nullptr) {
         rc = binding->opened(binding->context, &connection->stream_state);
-        connection->stream = rc == 0 ? binding : NULL;
+        connection->stream = rc == 0 ? binding : nullptr;
     }
     if (rc == 0) {
         rc = rpc_server_stream_deliver(binding, connection->stream_state,
@@ -142,13 +142,13 @@ static int dispatch(struct express_connection *connection,
     const struct rpc_stream_binding *stream = connection->stream;
     const struct request_lane *last = connection->lane;
 
-    if (stream == NULL &&
-        (last == NULL || last->binding == NULL ||
+    if (stream == nullptr &&
+        (last == nullptr || last->binding == nullptr ||
          strcmp(last->binding->method->path, frame->text) != 0)) {
         stream = rpc_server_find_stream(connection->rpc, frame->text);
         connection->lane = rpc_server_find_lane(connection->rpc, frame->text);
     }
-    if (stream != NULL) {
+    if (stream != nullptr) {
         return deliver(connection, stream, frame->message);
     }
     rpc_request_serve_express(connection->lane, connection, frame->message);
@@ -174,7 +174,7 @@ static void end(struct express_connection *connection)
     if (express_wire_fault(connection->wire) == EXPRESS_DAMAGED) {
         log_damage(connection);
     }
-    if (connection->stream != NULL) {
+    if (connection->stream != nullptr) {
         connection->stream->closed(connection->stream_state);
     }
     (void)pthread_mutex_lock(&connection->lock);
@@ -182,7 +182,7 @@ static void end(struct express_connection *connection)
     express_wire_break(connection->wire, EXPRESS_CLOSED);
     (void)watch(connection, EPOLL_CTL_DEL, 0);
     is_serving = connection->state == EXPRESS_SERVING;
-    assert(!is_serving || connection->stream == NULL); /* it gets no reply */
+    assert(!is_serving || connection->stream == nullptr); /* it gets no reply */
     connection->state = EXPRESS_ORPHANED;
     (void)pthread_mutex_unlock(&connection->lock);
     if (!is_serving) {
@@ -233,8 +233,8 @@ void express_connection_drain(struct express_connection *connection)
 
 int express_connection_start(struct express_connection *connection)
 {
-    assert(connection->state == EXPRESS_NEW && connection->ended != NULL);
-    (void)pthread_mutex_init(&connection->lock, NULL);
+    assert(connection->state == EXPRESS_NEW && connection->ended != nullptr);
+    (void)pthread_mutex_init(&connection->lock, nullptr);
     return watch(connection, EPOLL_CTL_ADD, EPOLLOUT);
 }
 

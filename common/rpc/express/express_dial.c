@@ -78,7 +78,7 @@ static int use_ticket(struct express_dial *dial)
     rpc_probe_get_reply(dial->request, &dial->ticket, sizeof dial->ticket,
                         &reply);
     rpc_probe_free(dial->request);
-    dial->request = NULL;
+    dial->request = nullptr;
     dial->deadline_ms = clock_mono_ms() + STAGE_MS;
     if (reply.status != GRPC_STATUS_OK) {
         return reply.status == GRPC_STATUS_UNIMPLEMENTED ? -EOPNOTSUPP : -EBUSY;
@@ -91,7 +91,7 @@ static int make_wire(struct express_dial *dial)
 {
     dial->wire = express_wire_new(dial->fd, &dial->ticket, false);
     dial->fd = -1;
-    return dial->wire != NULL ? 0 : -ENOMEM;
+    return dial->wire != nullptr ? 0 : -ENOMEM;
 }
 
 /* A server that has refused has not redeemed the ticket. */
@@ -129,13 +129,14 @@ int express_dial_step(struct express_dial *dial, struct express_wire **ret_wire)
     int rc;
 
     /* It is in exactly one stage, and thus has not ended. */
-    assert((dial->request != NULL) + (dial->fd >= 0) + (dial->wire != NULL) ==
+    assert((dial->request != nullptr) + (dial->fd >= 0) +
+               (dial->wire != nullptr) ==
            1);
-    rc = dial->request != NULL ? use_ticket(dial) : 0;
-    if (rc == 0 && dial->wire == NULL && dial->is_local) {
+    rc = dial->request != nullptr ? use_ticket(dial) : 0;
+    if (rc == 0 && dial->wire == nullptr && dial->is_local) {
         rc = await_proof(dial);
     }
-    if (rc == 0 && dial->wire == NULL) {
+    if (rc == 0 && dial->wire == nullptr) {
         rc = await_connection(dial);
     }
     if (rc == 0) {
@@ -143,10 +144,10 @@ int express_dial_step(struct express_dial *dial, struct express_wire **ret_wire)
     }
     if (rc == 0) {
         *ret_wire = dial->wire;
-        dial->wire = NULL;
+        dial->wire = nullptr;
     }
     if (rc == -EAGAIN && clock_mono_ms() >= dial->deadline_ms) {
-        return dial->request != NULL ? -EBUSY : -ETIMEDOUT;
+        return dial->request != nullptr ? -EBUSY : -ETIMEDOUT;
     }
     return rc;
 }
@@ -156,22 +157,23 @@ struct express_dial *express_dial_start(grpc_channel *channel,
 {
     struct express_dial *dial = calloc(1, sizeof *dial);
 
-    if (dial == NULL) {
-        return NULL;
+    if (dial == nullptr) {
+        return nullptr;
     }
     dial->deadline_ms = clock_mono_ms() + STAGE_MS;
     dial->fd = -1;
-    dial->request = rpc_probe_start(channel, NULL, cq, EXPRESS_TICKET_METHOD);
-    if (dial->request == NULL) {
+    dial->request =
+        rpc_probe_start(channel, nullptr, cq, EXPRESS_TICKET_METHOD);
+    if (dial->request == nullptr) {
         free(dial);
-        return NULL;
+        return nullptr;
     }
     return dial;
 }
 
 void express_dial_free(struct express_dial *dial)
 {
-    if (dial == NULL) {
+    if (dial == nullptr) {
         return;
     }
     rpc_probe_free(dial->request);

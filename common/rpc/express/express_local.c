@@ -190,8 +190,8 @@ int express_local_take(int listener,
                        const struct express_local_request *request,
                        const struct express_ticket *ticket)
 {
-    bool is_sound =
-        ticket != NULL && is_proven(listener, ticket, CLIENT, request->proof);
+    bool is_sound = ticket != nullptr &&
+                    is_proven(listener, ticket, CLIENT, request->proof);
     union rights rights;
     struct msghdr message = {
         .msg_control = &rights,
@@ -201,7 +201,7 @@ int express_local_take(int listener,
     int fd;
 
     if (recvmsg(listener, &message, MSG_CMSG_CLOEXEC) < 0 ||
-        CMSG_FIRSTHDR(&message) == NULL) {
+        CMSG_FIRSTHDR(&message) == nullptr) {
         return -EACCES;
     }
     assert(is_sound && rights.header.cmsg_type == SCM_RIGHTS);

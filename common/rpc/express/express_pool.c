@@ -82,7 +82,7 @@ struct express_wire *express_pool_take(struct express_pool *pool,
         pool->n_wanted++;
         pool->due_ms = now_ms;
     }
-    return NULL;
+    return nullptr;
 }
 
 static void add_idle(struct express_pool *pool,
@@ -205,7 +205,7 @@ int64_t express_pool_check(struct express_pool *pool,
     for (; pool->n_wanted > 0; pool->n_wanted--) {
         struct express_dial *dial = express_dial_start(channel, cq);
 
-        if (dial != NULL) {
+        if (dial != nullptr) {
             assert(pool->n_dials < EXPRESS_POOL_DIALS_MAX);
             pool->dials[pool->n_dials++] = dial;
         }

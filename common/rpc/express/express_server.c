@@ -118,7 +118,7 @@ static int64_t run_loop(void *context)
             check_ms = MIN(check_ms, now_ms + EXPRESS_HEARTBEAT_MS);
         }
         for (int i = 0; i < n; i++) {
-            if (events[i].data.ptr == NULL) {
+            if (events[i].data.ptr == nullptr) {
                 return WORKER_NO_TIMER;
             }
             if (events[i].data.ptr == loop->server) {
@@ -186,13 +186,13 @@ static void adopt_locked(struct express_server *server,
     struct loop *loop = &server->loops[server->n_accepted++ % server->n_loops];
     struct express_wire *wire = express_wire_new(fd, &issued->ticket, true);
     struct express_connection *connection =
-        wire != NULL && (loop->is_started || start_loop(loop))
+        wire != nullptr && (loop->is_started || start_loop(loop))
             ? malloc(sizeof *connection)
-            : NULL;
+            : nullptr;
 
     /* Draining would miss this connection, and stopping would wait for it. */
     assert(!server->is_draining);
-    if (connection == NULL) {
+    if (connection == nullptr) {
         express_wire_free(wire);
         return;
     }
@@ -225,7 +225,7 @@ static struct issued *find_issued_locked(struct express_server *server,
             return issued;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Takes over `fd`. */
@@ -236,7 +236,7 @@ static void redeem_locked(struct express_server *server,
 {
     struct issued *issued = find_issued_locked(server, name);
 
-    if (issued == NULL) {
+    if (issued == nullptr) {
         (void)close(fd);
         return;
     }
@@ -260,10 +260,10 @@ static void accept_local(struct express_server *server)
     }
     (void)pthread_mutex_lock(&lock);
     issued = find_issued_locked(server, &request.name);
-    ticket = issued != NULL ? issued->ticket : ticket;
+    ticket = issued != nullptr ? issued->ticket : ticket;
     (void)pthread_mutex_unlock(&lock);
     fd = express_local_take(server->local_fd, &request,
-                            ticket.has_key ? &ticket : NULL);
+                            ticket.has_key ? &ticket : nullptr);
     explicit_bzero(&ticket, sizeof ticket);
     if (fd >= 0) {
         LOCK_GUARD(&lock);
@@ -286,7 +286,7 @@ static struct express_server *find_server_locked(int listener)
     (void)getsockname(listener, (struct sockaddr *)&address,
                       &(socklen_t){ sizeof address });
     if (address.sin6_family != AF_INET && address.sin6_family != AF_INET6) {
-        return NULL;
+        return nullptr;
     }
     LIST_FOREACH (server, &servers, link) {
         if (rpc_server_port(server->rpc) == ntohs(address.sin6_port)) {
@@ -308,8 +308,9 @@ bool express_accept(int listener, int fd)
     ssize_t size;
 
     LOCK_GUARD(&lock);
-    server = express_budget_is_enabled() ? find_server_locked(listener) : NULL;
-    if (server == NULL) {
+    server =
+        express_budget_is_enabled() ? find_server_locked(listener) : nullptr;
+    if (server == nullptr) {
         return false;
     }
     server->is_reachable = setsockopt(listener, IPPROTO_TCP, TCP_DEFER_ACCEPT,
@@ -325,7 +326,7 @@ bool express_accept(int listener, int fd)
         size = sizeof(struct express_name);
     }
     name = memmem(greeting, (size_t)size, EXPRESS_MAGIC, strlen(EXPRESS_MAGIC));
-    if (name == NULL ||
+    if (name == nullptr ||
         greeting + size - name < (ssize_t)sizeof(struct express_name)) {
         return false;
     }
@@ -435,7 +436,7 @@ int express_server_new(struct rpc_server *rpc,
         calloc(1, sizeof *server + n_threads * sizeof *server->loops);
 
     assert(n_threads > 0);
-    if (server == NULL) {
+    if (server == nullptr) {
         return -ENOMEM;
     }
     server->rpc = rpc;
@@ -456,7 +457,7 @@ void express_server_drain(struct express_server *server)
 {
     struct express_connection *connection;
 
-    if (server == NULL) {
+    if (server == nullptr) {
         return;
     }
     LOCK_GUARD(&lock);
@@ -478,7 +479,7 @@ void express_server_stop(struct express_server *server, int64_t deadline_ms)
 {
     struct express_connection *connection;
 
-    if (server == NULL) {
+    if (server == nullptr) {
         return;
     }
     LOCK_GUARD(&lock);
@@ -492,7 +493,7 @@ void express_server_stop(struct express_server *server, int64_t deadline_ms)
 
 void express_server_free(struct express_server *server)
 {
-    if (server == NULL) {
+    if (server == nullptr) {
         return;
     }
     (void)pthread_mutex_lock(&lock);

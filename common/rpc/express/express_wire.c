@@ -85,7 +85,7 @@ static ssize_t receive_some(struct express_wire *wire,
 {
     ssize_t n;
 
-    if (wire->tls != NULL) {
+    if (wire->tls != nullptr) {
         n = psk_stream_read(wire->tls, ret_data, size);
     } else {
         n = recv(wire->fd, ret_data, size, MSG_DONTWAIT);
@@ -203,7 +203,7 @@ int express_wire_receive(struct express_wire *wire,
 bool express_wire_has_input(const struct express_wire *wire)
 {
     return wire->in.start_size > 0 ||
-           (wire->tls != NULL && psk_stream_has_input(wire->tls));
+           (wire->tls != nullptr && psk_stream_has_input(wire->tls));
 }
 
 /* ------------------------------------------------------------------ sending */
@@ -211,7 +211,7 @@ bool express_wire_has_input(const struct express_wire *wire)
 bool express_wire_is_sending(const struct express_wire *wire)
 {
     return wire->out.n_left > 0 ||
-           (wire->tls != NULL && psk_stream_has_backlog(wire->tls));
+           (wire->tls != nullptr && psk_stream_has_backlog(wire->tls));
 }
 
 static void drop_sent(struct output *out, size_t size)
@@ -233,7 +233,7 @@ static int send_some(struct express_wire *wire)
                                     .msg_iovlen = PIECES_MAX };
     ssize_t n;
 
-    if (wire->tls == NULL) {
+    if (wire->tls == nullptr) {
         n = sendmsg(wire->fd, &message, MSG_DONTWAIT | MSG_NOSIGNAL);
         n = n >= 0 ? n : errno == EAGAIN ? -EAGAIN : -ECONNRESET;
     } else if (psk_stream_has_backlog(wire->tls)) {
@@ -255,7 +255,7 @@ static int find_send_error(struct express_wire *wire)
     uint8_t ignored[START_SIZE];
     ssize_t n = 1;
 
-    while (n > 0 && wire->tls != NULL && wire->fault == EXPRESS_SOUND) {
+    while (n > 0 && wire->tls != nullptr && wire->fault == EXPRESS_SOUND) {
         n = psk_stream_read(wire->tls, ignored, sizeof ignored);
     }
     return n == -EBADMSG ? -EBADMSG : -ECONNRESET;
@@ -263,9 +263,9 @@ static int find_send_error(struct express_wire *wire)
 
 static void release_message(struct output *out)
 {
-    if (out->message != NULL) {
+    if (out->message != nullptr) {
         grpc_byte_buffer_destroy(out->message);
-        out->message = NULL;
+        out->message = nullptr;
     }
 }
 
@@ -310,11 +310,11 @@ static int send_frame(struct express_wire *wire,
     uint32_t size;
 
     assert(wire->fault != EXPRESS_SOUND ||
-           (wire->is_greeted && out->n_left == 0 && out->message == NULL));
+           (wire->is_greeted && out->n_left == 0 && out->message == nullptr));
     release_message(out);
     out->n_left = SIZE_SIZE + sizeof header + text_size;
     out->pieces[0] = (struct iovec){ out->head, out->n_left };
-    if (message != NULL) {
+    if (message != nullptr) {
         add_message(out, message);
     }
     size = htole32((uint32_t)(out->n_left - SIZE_SIZE));
@@ -329,13 +329,14 @@ int express_wire_send(struct express_wire *wire,
                       const struct express_frame *frame)
 {
     return send_frame(wire, frame->status,
-                      frame->text != NULL ? frame->text : "", frame->message);
+                      frame->text != nullptr ? frame->text : "",
+                      frame->message);
 }
 
 void express_wire_send_heartbeat(struct express_wire *wire)
 {
     assert(wire->is_server);
-    if (send_frame(wire, HEARTBEAT_STATUS, "", NULL) != 0) {
+    if (send_frame(wire, HEARTBEAT_STATUS, "", nullptr) != 0) {
         express_wire_break(wire, EXPRESS_STALLED);
     }
 }
@@ -346,7 +347,7 @@ static int greet(struct express_wire *wire)
 {
     int rc;
 
-    if (wire->tls != NULL) {
+    if (wire->tls != nullptr) {
         return psk_stream_handshake(wire->tls);
     }
     if (!wire->is_server) {
@@ -429,9 +430,9 @@ struct express_wire *express_wire_new(int fd,
 {
     struct express_wire *wire = calloc(1, sizeof *wire);
 
-    if (wire == NULL) {
+    if (wire == nullptr) {
         (void)close(fd);
-        return NULL;
+        return nullptr;
     }
     express_budget_take();
     wire->fd = fd;
@@ -446,9 +447,9 @@ struct express_wire *express_wire_new(int fd,
         wire->out.pieces[0] =
             (struct iovec){ wire->out.head, wire->out.n_left };
     }
-    if (ticket->has_key && wire->tls == NULL) {
+    if (ticket->has_key && wire->tls == nullptr) {
         express_wire_free(wire);
-        return NULL;
+        return nullptr;
     }
     (void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &(int){ 1 }, sizeof(int));
     return wire;
@@ -456,7 +457,7 @@ struct express_wire *express_wire_new(int fd,
 
 void express_wire_free(struct express_wire *wire)
 {
-    if (wire == NULL) {
+    if (wire == nullptr) {
         return;
     }
     release_message(&wire->out);

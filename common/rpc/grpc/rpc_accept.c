@@ -16,7 +16,7 @@ int rpc_accept_for_libraries(int listener,
                              int flags)
 {
     rpc_accept_function *function = replacement;
-    int fd = (function != NULL ? function : rpc_accept_raw)(
+    int fd = (function != nullptr ? function : rpc_accept_raw)(
         listener, ret_address, address_size, flags);
 
     if (fd < 0) {

@@ -93,7 +93,7 @@ static void unref(void *mutator)
 
 static grpc_arg make_mutator(struct rpc_dialer *dialer)
 {
-    static const struct mutator_ops ops = { admit, compare, gpr_free, NULL };
+    static const struct mutator_ops ops = { admit, compare, gpr_free, nullptr };
     static const grpc_arg_pointer_vtable counted = { ref, unref, compare };
 
     dialer->ops = &ops;
@@ -169,10 +169,10 @@ static void linger(struct rpc_dialer *dialer)
 
 void rpc_dialer_free(struct rpc_dialer *dialer)
 {
-    if (dialer == NULL) {
+    if (dialer == nullptr) {
         return;
     }
-    if (dialer->ops != NULL && may_be_connecting(dialer)) {
+    if (dialer->ops != nullptr && may_be_connecting(dialer)) {
         linger(dialer);
     } else {
         destroy(dialer);
@@ -189,7 +189,7 @@ static int64_t destroy_ended(void *context, int64_t now_ms)
 
     LOCK_GUARD(&dialers->lock);
     for (struct rpc_dialer *dialer = LIST_FIRST(&dialers->freed);
-         dialer != NULL; dialer = after) {
+         dialer != nullptr; dialer = after) {
         after = LIST_NEXT(dialer, link);
         if (now_ms >= dialer->end_ms || !may_be_connecting(dialer)) {
             LIST_REMOVE(dialer, link);
@@ -204,10 +204,10 @@ int rpc_dialers_new(struct rpc_timers *timers, struct rpc_dialers **ret_dialers)
 {
     struct rpc_dialers *dialers = calloc(1, sizeof *dialers);
 
-    if (dialers == NULL) {
+    if (dialers == nullptr) {
         return -ENOMEM;
     }
-    (void)pthread_mutex_init(&dialers->lock, NULL);
+    (void)pthread_mutex_init(&dialers->lock, nullptr);
     dialers->timer =
         (struct rpc_timer){ .run = destroy_ended, .context = dialers };
     rpc_timers_add(timers, &dialers->timer);
@@ -217,7 +217,7 @@ int rpc_dialers_new(struct rpc_timers *timers, struct rpc_dialers **ret_dialers)
 
 void rpc_dialers_free(struct rpc_dialers *dialers)
 {
-    if (dialers != NULL) {
+    if (dialers != nullptr) {
         (void)destroy_ended(dialers, INT64_MAX);
         (void)pthread_mutex_destroy(&dialers->lock);
         free(dialers);

@@ -38,9 +38,9 @@ static void *find_original(void)
     static void *_Atomic found;
     void *symbol = found;
 
-    if (symbol == NULL) {
+    if (symbol == nullptr) {
         symbol = dlsym(RTLD_NEXT, PUBLISH_NAME("debian3"));
-        if (symbol == NULL) {
+        if (symbol == nullptr) {
             symbol = dlsym(RTLD_NEXT, PUBLISH_NAME("debian7"));
         }
         found = symbol;
@@ -55,7 +55,7 @@ static void publish(void *call, void *status)
     bool is_locked = pthread_rwlock_rdlock(&lock) == 0;
     publish_function *original;
 
-    assert(symbol != NULL);
+    assert(symbol != nullptr);
     atomic_store_explicit(&was_called, true, memory_order_relaxed);
     memcpy(&original, &symbol, sizeof original);
     original(call, status);
@@ -79,7 +79,7 @@ void rpc_shutdown_begin(grpc_server *server,
                         void *tag)
 {
     bool is_locked =
-        find_original() != NULL && pthread_rwlock_wrlock(&lock) == 0;
+        find_original() != nullptr && pthread_rwlock_wrlock(&lock) == 0;
 
     grpc_server_shutdown_and_notify(server, cq, tag);
     if (is_locked) {

@@ -47,7 +47,7 @@ static void log_handshake(const char *message)
     const char *reason = strstr(message, error);
     uint64_t n_more;
 
-    if (strncmp(message, failed, strlen(failed)) != 0 || reason == NULL) {
+    if (strncmp(message, failed, strlen(failed)) != 0 || reason == nullptr) {
         return;
     }
     if (watches_handshakes && !expects_failure &&
@@ -72,7 +72,7 @@ static void log_damage(const char *message)
     static struct log_limit limit;
     uint64_t n_more;
 
-    if (strstr(message, DAMAGE_TEXT) == NULL) {
+    if (strstr(message, DAMAGE_TEXT) == nullptr) {
         return;
     }
     removals_end_ms = clock_mono_ms() + REMOVED_MS;
@@ -105,11 +105,11 @@ enum rpc_cause rpc_texts_find_cause(const char *reason)
     };
 
     for (size_t i = 0; i < sizeof known / sizeof *known; i++) {
-        if (strstr(reason, known[i].text) != NULL) {
+        if (strstr(reason, known[i].text) != nullptr) {
             return known[i].cause;
         }
     }
-    return strstr(reason, REMOVED_TEXT) != NULL &&
+    return strstr(reason, REMOVED_TEXT) != nullptr &&
                    clock_mono_ms() < removals_end_ms
                ? RPC_CAUSE_DAMAGE
                : RPC_CAUSE_UNKNOWN;

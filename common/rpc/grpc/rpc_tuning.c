@@ -22,7 +22,7 @@ time_t time(time_t *timer)
     time_t now = (time_t)clock_real_s();
 
     atomic_store_explicit(&was_time_read, true, memory_order_relaxed);
-    if (timer != NULL) {
+    if (timer != nullptr) {
         *timer = now;
     }
     return now;
@@ -52,7 +52,7 @@ static void disable_deadlock_detection(void)
                        "ENS0_15OnDeadlockCycleE",
                        abi);
         symbol = dlsym(RTLD_DEFAULT, name);
-        if (symbol != NULL) {
+        if (symbol != nullptr) {
             memcpy(&set_mode, &symbol, sizeof set_mode);
             set_mode(0);
             has_found_abseil = true;

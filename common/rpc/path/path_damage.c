@@ -20,7 +20,7 @@ size_t path_damage_list(struct rpc_client *client,
     size_t n = 0;
 
     for (const struct rpc_peer *peer = rpc_client_peers(client);
-         peer != NULL && n < n_max; peer = peer->next) {
+         peer != nullptr && n < n_max; peer = peer->next) {
         if (peer->node != RPC_ANY_NODE && peer->n_damaged > 0 &&
             now_ms < peer->damaged_ms + REPORT_MS) {
             ret_reports[n++] = (struct path_report){ .node = peer->node,
@@ -38,7 +38,7 @@ static uint64_t count_of(const struct rpc_peer *first,
     bool is_first = false;
     uint64_t n = 0;
 
-    for (const struct rpc_peer *other = first; other != NULL;
+    for (const struct rpc_peer *other = first; other != nullptr;
          other = other->next) {
         if (other->node == peer->node && other->n_damaged > 0) {
             is_first = is_first || (n == 0 && other == peer);
@@ -58,7 +58,8 @@ void path_damage_write_metrics(struct rpc_client *client, FILE *page)
     metric_begin(
         page, METRIC, METRIC_COUNTER,
         "Messages to or from a node that have failed their integrity check");
-    for (const struct rpc_peer *peer = first; peer != NULL; peer = peer->next) {
+    for (const struct rpc_peer *peer = first; peer != nullptr;
+         peer = peer->next) {
         uint64_t n = peer->n_damaged > 0 ? count_of(first, peer) : 0;
 
         if (n > 0) {

@@ -186,7 +186,7 @@ int64_t path_exam_step(struct path_exam *exam, int64_t now_ms)
 
 bool path_exam_seems_hung(const struct path_exam *exam, int64_t now_ms)
 {
-    return exam->state == EXAM_ECHO && exam->witness == NULL &&
+    return exam->state == EXAM_ECHO && exam->witness == nullptr &&
            now_ms - exam->state_ms >= INT64_C(2) * DOUBT_MS;
 }
 

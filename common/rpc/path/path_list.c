@@ -29,9 +29,9 @@ static struct path *list_peer(struct path_list *list, struct rpc_peer *peer)
     if (i == list->n) {
         struct pace_query *pace = calloc(1, sizeof *pace);
 
-        if (pace == NULL || ARRAY_GROW(&list->items, list->n) != 0) {
+        if (pace == nullptr || ARRAY_GROW(&list->items, list->n) != 0) {
             free(pace);
-            return NULL;
+            return nullptr;
         }
         pace->peer = peer;
         pace->cq = rpc_timers_cq(rpc_client_timers(list->client));
@@ -46,15 +46,15 @@ static struct path *list_peer(struct path_list *list, struct rpc_peer *peer)
 /* The peer of a node of the directory, or NULL. */
 static struct rpc_peer *look_up(const struct path_list *list, uint32_t node)
 {
-    const char *address = list->others.find != NULL && node != list->self
+    const char *address = list->others.find != nullptr && node != list->self
                               ? list->others.find(list->others.context, node)
-                              : NULL;
+                              : nullptr;
     struct rpc_peer *peer;
 
-    return address != NULL &&
+    return address != nullptr &&
                    rpc_client_node(list->client, node, address, &peer) == 0
                ? peer
-               : NULL;
+               : nullptr;
 }
 
 struct path *path_list_find(const struct path_list *list, uint32_t node)
@@ -64,18 +64,18 @@ struct path *path_list_find(const struct path_list *list, uint32_t node)
             return &list->items[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 struct path *path_list_need(struct path_list *list, uint32_t node)
 {
     struct path *path = path_list_find(list, node);
-    struct rpc_peer *peer = path == NULL ? look_up(list, node) : NULL;
+    struct rpc_peer *peer = path == nullptr ? look_up(list, node) : nullptr;
 
-    if (peer != NULL) {
+    if (peer != nullptr) {
         path = list_peer(list, peer);
     }
-    if (path != NULL) {
+    if (path != nullptr) {
         keep(path);
     }
     return path;
@@ -83,8 +83,8 @@ struct path *path_list_need(struct path_list *list, uint32_t node)
 
 void path_list_add_suspects(struct path_list *list)
 {
-    for (struct rpc_peer *peer = rpc_client_peers(list->client); peer != NULL;
-         peer = peer->next) {
+    for (struct rpc_peer *peer = rpc_client_peers(list->client);
+         peer != nullptr; peer = peer->next) {
         if (rpc_peer_symptoms(peer) != 0 &&
             __atomic_load_n(&peer->watch, __ATOMIC_SEQ_CST) != list->timer &&
             look_up(list, peer->node) == peer) {
@@ -111,7 +111,7 @@ unsigned path_list_take_symptoms(struct path *path)
  * recovered. */
 static bool has_expired(const struct path *path, int64_t now_ms)
 {
-    return now_ms >= path->until_ms && path->exam == NULL &&
+    return now_ms >= path->until_ms && path->exam == nullptr &&
            !path->pace->call.is_running &&
            !__atomic_load_n(&path->peer->is_avoided, __ATOMIC_RELAXED);
 }
@@ -132,7 +132,7 @@ void path_list_expire(struct path_list *list, int64_t now_ms)
 
 void path_list_release_directory(const struct path_directory *directory)
 {
-    if (directory->release != NULL) {
+    if (directory->release != nullptr) {
         directory->release(directory->context);
     }
 }
@@ -156,7 +156,7 @@ int path_list_set(struct path_list *list, const struct path_nodes *nodes)
     for (size_t i = 0; i < nodes->n_peers; i++) {
         struct path *path = list_peer(list, nodes->peers[i]);
 
-        if (path == NULL) {
+        if (path == nullptr) {
             return -ENOMEM;
         }
         path->until_ms = INT64_MAX;
@@ -168,7 +168,7 @@ int path_list_set(struct path_list *list, const struct path_nodes *nodes)
 void path_list_close(struct path_list *list)
 {
     for (size_t i = 0; i < list->n; i++) {
-        if (list->items[i].exam != NULL) {
+        if (list->items[i].exam != nullptr) {
             path_exam_abort(list->items[i].exam);
             free(list->items[i].exam);
         }

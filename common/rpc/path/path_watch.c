@@ -78,7 +78,7 @@ struct path_watch {
 static bool is_certain(const struct path *path)
 {
     return path->fault == PATH_CUT
-               ? path->witness != NULL && path->n_repeats > 0
+               ? path->witness != nullptr && path->n_repeats > 0
                : path->fault != PATH_SOUND;
 }
 
@@ -108,7 +108,7 @@ static void route_locked(const struct path_watch *watch,
     rpc_peer_route(path->peer,
                    is_avoided || (path->is_listed &&
                                   (path->pace->is_slow || path->pace->is_hung)),
-                   is_avoided && path->can_relay ? path->witness : NULL);
+                   is_avoided && path->can_relay ? path->witness : nullptr);
 }
 
 static void log_change(const struct path *before, const struct path *path)
@@ -126,20 +126,21 @@ static void log_change(const struct path *before, const struct path *path)
 static void take_verdict(struct path *path, int64_t now_ms)
 {
     struct path_exam *exam = path->exam;
-    struct rpc_peer *witness = exam->fault != PATH_SOUND ? exam->witness : NULL;
+    struct rpc_peer *witness =
+        exam->fault != PATH_SOUND ? exam->witness : nullptr;
     bool is_same = exam->fault == path->fault &&
-                   (witness != NULL) == (path->witness != NULL);
+                   (witness != nullptr) == (path->witness != nullptr);
 
     path->n_repeats = is_same ? MIN(path->n_repeats + 1, DOWN_DOUBLINGS) : 0;
     path->fault = exam->fault;
     path->witness = witness;
-    path->can_relay = witness != NULL && exam->can_relay;
+    path->can_relay = witness != nullptr && exam->can_relay;
     path->loss_percent = exam->fault == PATH_LOSS
                              ? 100 * exam->wire.n_losses / exam->wire.n_samples
                              : 0;
     path->begin_ms = exam->begin_ms;
     path->end_ms = now_ms;
-    path->exam = NULL;
+    path->exam = nullptr;
     free(exam);
 }
 
@@ -270,11 +271,11 @@ static int64_t due_ms_of(const struct path *path)
 {
     unsigned symptoms = rpc_peer_symptoms(path->peer);
 
-    if (!path->is_listed || path->exam != NULL ||
+    if (!path->is_listed || path->exam != nullptr ||
         (path->fault == PATH_SOUND && symptoms == 0)) {
         return INT64_MAX;
     }
-    if (path->fault == PATH_CUT && path->witness == NULL) {
+    if (path->fault == PATH_CUT && path->witness == nullptr) {
         return path->end_ms + (REST_FAILED_MS << path->n_repeats);
     }
     if (path->end_ms == 0 || (path->fault == PATH_CUT && !is_certain(path))) {
@@ -299,7 +300,7 @@ static struct path *find_next_locked(struct path_watch *watch,
                                      int64_t now_ms,
                                      int64_t *ret_due_ms)
 {
-    struct path *next = NULL;
+    struct path *next = nullptr;
 
     *ret_due_ms = INT64_MAX;
     for (size_t i = 0; i < watch->paths.n; i++) {
@@ -330,11 +331,11 @@ static void choose_witnesses_locked(struct path_watch *watch,
                                     const struct path *path,
                                     struct path_exam *exam)
 {
-    bool seems_down = path->fault == PATH_CUT && path->witness == NULL;
+    bool seems_down = path->fault == PATH_CUT && path->witness == nullptr;
     size_t n_max = seems_down ? 1 : PATH_WITNESSES_MAX;
     size_t first = (size_t)mix64(watch->witness_turn++) % watch->paths.n;
 
-    if (path->witness != NULL && rpc_peer_is_up(path->witness)) {
+    if (path->witness != nullptr && rpc_peer_is_up(path->witness)) {
         exam->witnesses[exam->n_witnesses++] = path->witness;
     }
     for (size_t i = 0; i < watch->paths.n && exam->n_witnesses < n_max; i++) {
@@ -392,7 +393,7 @@ static void start_exam_locked(struct path_watch *watch,
 
     watch->exam_spent_ms =
         MAX(watch->exam_spent_ms, now_ms) + watch->thrift * EXAM_PERIOD_MS;
-    if (exam == NULL) {
+    if (exam == nullptr) {
         return;
     }
     exam->peer = path->peer;
@@ -423,7 +424,7 @@ static int64_t start_due_locked(struct path_watch *watch, int64_t now_ms)
 
         due_ms = MAX(due_ms, watch->exam_spent_ms -
                                  (int64_t)(EXAM_BURST - 1) * EXAM_PERIOD_MS);
-        if (path == NULL || due_ms > now_ms) {
+        if (path == nullptr || due_ms > now_ms) {
             return due_ms;
         }
         start_exam_locked(watch, path, now_ms);
@@ -438,7 +439,7 @@ static void patrol_locked(struct path_watch *watch, int64_t now_ms)
         struct path *path =
             &watch->paths.items[watch->patrol_turn++ % watch->paths.n];
 
-        if (path->until_ms == INT64_MAX && path->exam == NULL &&
+        if (path->until_ms == INT64_MAX && path->exam == nullptr &&
             path->fault == PATH_SOUND) {
             start_exam_locked(watch, path, now_ms);
             return;
@@ -460,7 +461,7 @@ static int64_t check(void *context, int64_t now_ms)
     }
     next_ms = watch->patrol_ms;
     for (size_t i = 0; i < watch->paths.n; i++) {
-        if (watch->paths.items[i].exam != NULL) {
+        if (watch->paths.items[i].exam != nullptr) {
             due_ms =
                 continue_exam_locked(watch, &watch->paths.items[i], now_ms);
             next_ms = MIN(next_ms, due_ms);
@@ -503,8 +504,8 @@ static struct rpc_extension *new_watch(struct rpc_client *client)
 {
     struct path_watch *watch = calloc(1, sizeof *watch);
 
-    if (watch == NULL) {
-        return NULL;
+    if (watch == nullptr) {
+        return nullptr;
     }
     watch->extension.free = free_watch;
     watch->client = client;
@@ -516,7 +517,7 @@ static struct rpc_extension *new_watch(struct rpc_client *client)
     watch->witness_turn = (size_t)mix64((uint64_t)clock_mono_ns());
     watch->patrol_turn = watch->witness_turn;
     watch->patrol_ms = INT64_MAX;
-    (void)pthread_mutex_init(&watch->lock, NULL);
+    (void)pthread_mutex_init(&watch->lock, nullptr);
     clock_cond_init(&watch->checked);
     rpc_timers_add(rpc_client_timers(client), &watch->timer);
     rpc_timers_add(rpc_client_timers(client), &watch->admission);
@@ -529,8 +530,8 @@ static struct path_watch *lock_watch(struct rpc_client *client)
     struct rpc_extension *extension = rpc_client_extend(client, new_watch);
     struct path_watch *watch;
 
-    if (extension == NULL) {
-        return NULL;
+    if (extension == nullptr) {
+        return nullptr;
     }
     watch = CONTAINER_OF(extension, struct path_watch, extension);
     (void)pthread_mutex_lock(&watch->lock);
@@ -540,7 +541,7 @@ static struct path_watch *lock_watch(struct rpc_client *client)
 /* NULL is allowed. */
 static void unlock_watch(struct path_watch *watch)
 {
-    if (watch != NULL) {
+    if (watch != nullptr) {
         (void)pthread_mutex_unlock(&watch->lock);
     }
 }
@@ -549,9 +550,9 @@ int path_watch_set_nodes(struct rpc_client *client,
                          const struct path_nodes *nodes)
 {
     struct path_watch *watch = lock_watch(client);
-    int rc = watch != NULL ? 0 : -ENOMEM;
+    int rc = watch != nullptr ? 0 : -ENOMEM;
 
-    if (watch == NULL ||
+    if (watch == nullptr ||
         (watch->paths.n > 0 && nodes->version <= watch->version)) {
         unlock_watch(watch);
         path_list_release_directory(&nodes->others);
@@ -565,7 +566,7 @@ int path_watch_set_nodes(struct rpc_client *client,
     watch->patrol_ms =
         nodes->self != 0 ? clock_mono_ms() + PATROL_MS : INT64_MAX;
     watch->thrift =
-        nodes->self != 0 && nodes->others.find != NULL ? LARGE_THRIFT : 1;
+        nodes->self != 0 && nodes->others.find != nullptr ? LARGE_THRIFT : 1;
     rpc_client_limit_idle(client, nodes->idle_ms);
     rpc_timer_advance(&watch->timer, 0);
     unlock_watch(watch);
@@ -578,13 +579,13 @@ int path_watch_set_nodes(struct rpc_client *client,
 static const struct path *find_locked(const struct path_watch *watch,
                                       uint32_t node)
 {
-    return watch != NULL ? path_list_find(&watch->paths, node) : NULL;
+    return watch != nullptr ? path_list_find(&watch->paths, node) : nullptr;
 }
 
 /* As find_locked(), but a node of the directory gets a path. */
 static const struct path *need_locked(struct path_watch *watch, uint32_t node)
 {
-    return watch != NULL ? path_list_need(&watch->paths, node) : NULL;
+    return watch != nullptr ? path_list_need(&watch->paths, node) : nullptr;
 }
 
 /* The link notices the return of a node before the next examination does. */
@@ -616,7 +617,7 @@ size_t path_watch_list(struct rpc_client *client,
     struct path_watch *watch = lock_watch(client);
     size_t n = 0;
 
-    for (unsigned pass = 0; watch != NULL && pass < 2; pass++) {
+    for (unsigned pass = 0; watch != nullptr && pass < 2; pass++) {
         for (size_t i = 0; i < watch->paths.n && n < n_max; i++) {
             const struct path *path = &watch->paths.items[i];
 
@@ -634,8 +635,9 @@ bool path_watch_is_reached_by_others(struct rpc_client *client, uint32_t node)
     struct path_watch *watch = lock_watch(client);
     const struct path *path = find_locked(watch, node);
     bool is_reached =
-        path != NULL && (path->witness != NULL ||
-                         (path->exam != NULL && path->exam->witness != NULL));
+        path != nullptr &&
+        (path->witness != nullptr ||
+         (path->exam != nullptr && path->exam->witness != nullptr));
 
     unlock_watch(watch);
     return is_reached;
@@ -643,14 +645,14 @@ bool path_watch_is_reached_by_others(struct rpc_client *client, uint32_t node)
 
 static bool is_in_doubt(const struct path *path)
 {
-    if (path == NULL || path->fault != PATH_SOUND) {
+    if (path == nullptr || path->fault != PATH_SOUND) {
         return false;
     }
-    if (path->exam != NULL &&
+    if (path->exam != nullptr &&
         path_exam_seems_hung(path->exam, clock_mono_ms())) {
         return false;
     }
-    return is_urgent(path) || (path->exam != NULL && path->exam->has_failed);
+    return is_urgent(path) || (path->exam != nullptr && path->exam->has_failed);
 }
 
 bool path_watch_await_relay(struct rpc_client *client,
@@ -661,11 +663,11 @@ bool path_watch_await_relay(struct rpc_client *client,
     const struct path *path;
     bool has_relay;
 
-    while (watch != NULL && is_in_doubt(need_locked(watch, node)) &&
+    while (watch != nullptr && is_in_doubt(need_locked(watch, node)) &&
            clock_cond_wait(&watch->checked, &watch->lock, until_ms)) {
     }
     path = find_locked(watch, node);
-    has_relay = path != NULL && path->can_relay;
+    has_relay = path != nullptr && path->can_relay;
     unlock_watch(watch);
     return has_relay;
 }
@@ -676,9 +678,9 @@ struct rpc_peer *path_watch_find(struct rpc_client *client,
 {
     struct path_watch *watch = lock_watch(client);
     const struct path *path = need_locked(watch, node);
-    struct rpc_peer *peer = path != NULL ? path->peer : NULL;
+    struct rpc_peer *peer = path != nullptr ? path->peer : nullptr;
 
-    *ret_is_sound = path != NULL && !is_faulty(path);
+    *ret_is_sound = path != nullptr && !is_faulty(path);
     unlock_watch(watch);
     return peer;
 }
@@ -688,7 +690,7 @@ void path_watch_suspect(struct rpc_client *client, uint32_t node)
     bool is_sound;
     struct rpc_peer *peer = path_watch_find(client, node, &is_sound);
 
-    if (peer != NULL) {
+    if (peer != nullptr) {
         rpc_peer_suspect(peer, RPC_SYMPTOM_SLOW | RPC_SYMPTOM_UNANSWERED);
     }
 }
@@ -700,9 +702,10 @@ bool path_watch_is_slow(struct rpc_client *client,
     struct path_watch *watch = lock_watch(client);
     const struct path *path =
         is_lagging ? need_locked(watch, node) : find_locked(watch, node);
-    bool is_slow = path != NULL && path->pace->is_slow;
+    bool is_slow = path != nullptr && path->pace->is_slow;
 
-    if (path != NULL && is_lagging && path->pace->need != PACE_NEED_LAGGING) {
+    if (path != nullptr && is_lagging &&
+        path->pace->need != PACE_NEED_LAGGING) {
         path->pace->need = PACE_NEED_LAGGING;
         rpc_timer_advance(&watch->timer, 0);
     }
@@ -715,7 +718,7 @@ bool path_watch_is_hampered(struct rpc_client *client, uint32_t node)
     struct path_watch *watch = lock_watch(client);
     const struct path *path = find_locked(watch, node);
     bool is_hampered =
-        path != NULL && (path->fault == PATH_LOSS || path->can_relay);
+        path != nullptr && (path->fault == PATH_LOSS || path->can_relay);
 
     unlock_watch(watch);
     return is_hampered;
@@ -725,9 +728,9 @@ uint32_t path_watch_distance_us(struct rpc_client *client, uint32_t node)
 {
     struct path_watch *watch = lock_watch(client);
     const struct path *path = find_locked(watch, node);
-    uint32_t distance_us = path != NULL ? path->distance_us : 0;
+    uint32_t distance_us = path != nullptr ? path->distance_us : 0;
 
-    if (path != NULL && distance_us == 0) {
+    if (path != nullptr && distance_us == 0) {
         rpc_peer_suspect(path->peer, RPC_SYMPTOM_SLOW);
     }
     unlock_watch(watch);
@@ -739,7 +742,7 @@ struct own_pace *path_watch_own_pace(struct rpc_client *client)
     struct path_watch *watch = lock_watch(client);
 
     unlock_watch(watch);
-    return watch != NULL ? &watch->own : NULL;
+    return watch != nullptr ? &watch->own : nullptr;
 }
 
 size_t path_watch_nodes(struct rpc_client *client,
@@ -749,7 +752,8 @@ size_t path_watch_nodes(struct rpc_client *client,
     struct path_watch *watch = lock_watch(client);
     size_t n = 0;
 
-    for (size_t i = 0; watch != NULL && i < watch->paths.n && n < n_max; i++) {
+    for (size_t i = 0; watch != nullptr && i < watch->paths.n && n < n_max;
+         i++) {
         if (watch->paths.items[i].is_listed) {
             ret_nodes[n++] = watch->paths.items[i].peer->node;
         }
@@ -767,7 +771,7 @@ void path_watch_write_metrics(struct rpc_client *client, FILE *page)
     };
     size_t n_faults = 0;
 
-    if (watch == NULL) {
+    if (watch == nullptr) {
         return;
     }
     metric_write(page, "gabion_link_examinations_total", METRIC_COUNTER,

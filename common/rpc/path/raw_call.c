@@ -11,7 +11,7 @@ static void on_finished(struct rpc_event *event, bool is_ok)
     struct raw_call *call = CONTAINER_OF(event, struct raw_call, event);
 
     (void)is_ok; /* failures are reported in the status */
-    if (call->link != NULL) {
+    if (call->link != nullptr) {
         call->status = rpc_link_end(call->link, &call->exchange, call->status);
     }
     grpc_metadata_array_destroy(&call->initial_metadata);
@@ -47,8 +47,9 @@ static void start_batch(struct rpc_exchange *exchange)
     ops[4].data.recv_status_on_client.status_details = &call->details;
     ops[5].op = GRPC_OP_SEND_MESSAGE;
     ops[5].data.send_message.send_message = call->sent;
-    error = grpc_call_start_batch(
-        exchange->call, ops, call->sent != NULL ? 6 : 5, &call->event, NULL);
+    error = grpc_call_start_batch(exchange->call, ops,
+                                  call->sent != nullptr ? 6 : 5, &call->event,
+                                  nullptr);
     assert(error == GRPC_CALL_OK);
     (void)error;
 }
@@ -94,10 +95,10 @@ void raw_call_start_alone(struct raw_call *call, struct rpc_dialer *dialer)
 
 void raw_call_cancel(struct raw_call *call)
 {
-    if (call->link != NULL) {
+    if (call->link != nullptr) {
         rpc_link_cancel(call->link, &call->exchange);
     } else if (call->is_running) {
-        (void)grpc_call_cancel(call->exchange.call, NULL);
+        (void)grpc_call_cancel(call->exchange.call, nullptr);
     }
 }
 
@@ -106,7 +107,7 @@ void raw_call_abort(struct raw_call *call)
     raw_call_cancel(call);
     while (call->is_running) {
         grpc_event event = grpc_completion_queue_next(
-            call->exchange.cq, gpr_inf_future(GPR_CLOCK_MONOTONIC), NULL);
+            call->exchange.cq, gpr_inf_future(GPR_CLOCK_MONOTONIC), nullptr);
         struct rpc_event *tag = event.tag;
 
         tag->run(tag, event.success != 0);
@@ -118,6 +119,6 @@ void raw_call_clear(struct raw_call *call)
     grpc_byte_buffer_destroy(call->sent);
     grpc_byte_buffer_destroy(call->received);
     grpc_slice_unref(call->details);
-    call->sent = call->received = NULL;
+    call->sent = call->received = nullptr;
     call->details = grpc_empty_slice();
 }

@@ -75,7 +75,7 @@ static void on_forwarded(struct raw_call *call)
                (const char *)GRPC_SLICE_START_PTR(call->details));
     rpc_request_reply_raw(forward->request, status_for_caller(forward),
                           details.text, call->received);
-    call->received = NULL;
+    call->received = nullptr;
     raw_call_clear(call);
     free(forward);
 }
@@ -139,12 +139,12 @@ static void handle_forward(struct rpc_request *request, void *context)
         rpc_reject(request, -EINVAL, "malformed relay header");
         return;
     }
-    target = path_watch_find(relay->client, (uint32_t)strtoul(node, NULL, 10),
-                             &is_sound);
-    forward = target != NULL ? calloc(1, sizeof *forward) : NULL;
-    if (forward == NULL) {
+    target = path_watch_find(relay->client,
+                             (uint32_t)strtoul(node, nullptr, 10), &is_sound);
+    forward = target != nullptr ? calloc(1, sizeof *forward) : nullptr;
+    if (forward == nullptr) {
         rpc_request_reply_raw(request, GRPC_STATUS_UNAVAILABLE,
-                              "cannot forward to that node", NULL);
+                              "cannot forward to that node", nullptr);
         return;
     }
     forward->relay = relay;
@@ -173,7 +173,7 @@ static void handle_deliver(struct rpc_request *request, void *context)
                role, address, serial) < 3) {
         rpc_reject(request, -EINVAL, "malformed relay header");
     } else if (strcmp(method, RPC_PROBE_METHOD) == 0) {
-        rpc_request_reply_raw(request, GRPC_STATUS_OK, NULL, NULL);
+        rpc_request_reply_raw(request, GRPC_STATUS_OK, nullptr, nullptr);
     } else {
         rpc_request_serve_for(request, method, role, address, serial);
     }
@@ -185,7 +185,7 @@ static void handle_echo(struct rpc_request *request, void *context)
     grpc_slice slice = grpc_slice_from_static_buffer(filler, sizeof filler);
 
     (void)context;
-    rpc_request_reply_raw(request, GRPC_STATUS_OK, NULL,
+    rpc_request_reply_raw(request, GRPC_STATUS_OK, nullptr,
                           grpc_raw_byte_buffer_create(&slice, 1));
 }
 
@@ -194,13 +194,14 @@ static void handle_pace(struct rpc_request *request, void *context)
     const struct relay *relay = context;
     struct own_pace *own = path_watch_own_pace(relay->client);
 
-    if (own != NULL && strcmp(rpc_request_header(request), PACE_LAGGING) == 0) {
+    if (own != nullptr &&
+        strcmp(rpc_request_header(request), PACE_LAGGING) == 0) {
         own->is_suspected = true;
     }
     rpc_request_reply_raw(request,
-                          own != NULL && own->is_slow ? PACE_SLOW_STATUS
-                                                      : GRPC_STATUS_OK,
-                          "", NULL);
+                          own != nullptr && own->is_slow ? PACE_SLOW_STATUS
+                                                         : GRPC_STATUS_OK,
+                          "", nullptr);
 }
 
 /* --------------------------------------------------------------- life cycle */
@@ -209,11 +210,11 @@ int relay_new(struct rpc_client *client, struct relay **ret_relay)
 {
     struct relay *relay = malloc(sizeof *relay);
 
-    if (relay == NULL) {
+    if (relay == nullptr) {
         return -ENOMEM;
     }
     *relay = (struct relay){ .client = client };
-    (void)pthread_mutex_init(&relay->lock, NULL);
+    (void)pthread_mutex_init(&relay->lock, nullptr);
     *ret_relay = relay;
     return 0;
 }
@@ -248,7 +249,7 @@ void relay_stop(struct relay *relay)
 
 void relay_free(struct relay *relay)
 {
-    if (relay != NULL) {
+    if (relay != nullptr) {
         assert(LIST_EMPTY(&relay->forwards));
         (void)pthread_mutex_destroy(&relay->lock);
         free(relay);

@@ -101,7 +101,7 @@ static socklen_t parse(const char *target,
         sscanf(entry, "%45[0-9.]:%5[0-9]", host, digits) != 2) {
         return 0;
     }
-    port = htons((uint16_t)strtoul(digits, NULL, 10));
+    port = htons((uint16_t)strtoul(digits, nullptr, 10));
     ret_address->v4 =
         (struct sockaddr_in){ .sin_family = AF_INET, .sin_port = port };
     if (inet_pton(AF_INET, host, &ret_address->v4.sin_addr) == 1) {

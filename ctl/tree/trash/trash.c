@@ -133,7 +133,7 @@ static int list_rule(const struct trash_view *view,
 {
     const struct tree_call *call = view->call;
     char path[PATH_MAX];
-    int rc = tree_path_of(call->rpc, view->client.map, rule->ino, NULL, path,
+    int rc = tree_path_of(call->rpc, view->client.map, rule->ino, nullptr, path,
                           view->msg);
 
     if (rc != 0 || !(path_is_within(path, view->top.path) ||
@@ -153,7 +153,7 @@ static int list_rule(const struct trash_view *view,
 
 static int list_rules(struct trash_view *view, json_t **array)
 {
-    struct trash_pages rules = { NULL, 0 };
+    struct trash_pages rules = { nullptr, 0 };
     int rc = trash_view_read(view, true, &rules);
 
     for (size_t i = 0; rc == 0 && i < rules.n; i++) {
@@ -169,7 +169,7 @@ static int list_rules(struct trash_view *view, json_t **array)
 
 static int list(const struct tree_call *call, struct errmsg *msg)
 {
-    bool lists_rules = tree_call_option(call, "rules") != NULL;
+    bool lists_rules = tree_call_option(call, "rules") != nullptr;
     json_t *array = json_array();
     struct trash_view view;
     int rc = trash_view_open(&view, call, msg);

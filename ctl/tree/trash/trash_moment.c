@@ -59,7 +59,7 @@ static const char *last_name(const char *path)
 {
     const char *slash = strrchr(path, '/');
 
-    return slash != NULL ? slash + 1 : path;
+    return slash != nullptr ? slash + 1 : path;
 }
 
 const char *trash_database_path(struct arena *arena, const char *path)
@@ -68,7 +68,7 @@ const char *trash_database_path(struct arena *arena, const char *path)
     const struct database_name file = database_name_parse(name);
 
     if (!database_name_is_sqlite(file.role)) {
-        return NULL;
+        return nullptr;
     }
     return arena_copy(arena, path, (size_t)(name - path) + file.stem_length);
 }
@@ -78,7 +78,7 @@ static struct trash_candidate *find(const struct trash_tree *tree,
                                     const char *path,
                                     size_t length)
 {
-    struct trash_candidate *found = NULL;
+    struct trash_candidate *found = nullptr;
 
     for (size_t low = 0, high = tree->n; low < high;) {
         size_t middle = low + (high - low) / 2;
@@ -104,7 +104,7 @@ static struct trash_candidate *older(const struct trash_tree *tree,
     return candidate + 1 < tree->candidates + tree->n &&
                    strcmp(candidate[1].path, candidate->path) == 0
                ? candidate + 1
-               : NULL;
+               : nullptr;
 }
 
 static bool is_newest(const struct trash_tree *tree,
@@ -121,7 +121,7 @@ static struct trash_candidate *find_parent(const struct trash_tree *tree,
     struct trash_candidate *parent = find(
         tree, child->path, (size_t)(strrchr(child->path, '/') - child->path));
 
-    while (parent != NULL &&
+    while (parent != nullptr &&
            parent->entry->ino != trash_key_parent(&child->entry->key)) {
         parent = older(tree, parent);
     }
@@ -133,9 +133,9 @@ static struct trash_candidate *find_database(const struct trash_tree *tree,
 {
     const char *path = trash_database_path(tree->arena, journal);
     struct trash_candidate *found =
-        path != NULL ? find(tree, path, strlen(path)) : NULL;
+        path != nullptr ? find(tree, path, strlen(path)) : nullptr;
 
-    return found != NULL && !is_directory(found) ? found : NULL;
+    return found != nullptr && !is_directory(found) ? found : nullptr;
 }
 
 /* ------------------------------------------------------------------- roles */
@@ -159,14 +159,15 @@ static enum trash_role role_of(const struct trash_tree *tree,
     const Gabion__Attr *attr = candidate->entry->attr;
 
     if (is_directory(candidate)) {
-        return strstr(candidate->path, S3_RESERVED) != NULL ? TRASH_PARENT
-                                                            : candidate->role;
+        return strstr(candidate->path, S3_RESERVED) != nullptr
+                   ? TRASH_PARENT
+                   : candidate->role;
     }
     if (attr->has_annotation || strcmp(candidate->path, tree->top) == 0) {
         return TRASH_PLAIN;
     }
     if (candidate->has_live_database ||
-        find_database(tree, candidate->path) != NULL) {
+        find_database(tree, candidate->path) != nullptr) {
         return TRASH_JOURNAL;
     }
     return ends_with(candidate->path, ".lock") &&
@@ -249,7 +250,7 @@ static bool is_of_other_program(const struct trash_tree *tree,
         return false;
     }
     parent = find_parent(tree, candidate);
-    return removal->has_files || parent == NULL ||
+    return removal->has_files || parent == nullptr ||
            parent->entry->removed_ns > removal->period.last_ns;
 }
 
@@ -380,7 +381,7 @@ static bool has_existed(const struct trash_candidate *candidate,
                trash_began_ns(entry) <= period.last_ns &&
                trash_earliest_ns(entry->attr) <= period.first_ns;
     case TRASH_JOURNAL:
-        return database != NULL &&
+        return database != nullptr &&
                is_journal_of(candidate, database->entry, period);
     default:
         return false;
@@ -393,24 +394,24 @@ static void choose_for_path(const struct trash_tree *tree,
                             struct trash_period period)
 {
     struct trash_candidate *database = find_database(tree, newest->path);
-    struct trash_candidate *chosen = NULL;
+    struct trash_candidate *chosen = nullptr;
 
-    while (database != NULL && database->verdict != TRASH_RETURNS) {
+    while (database != nullptr && database->verdict != TRASH_RETURNS) {
         database = older(tree, database);
     }
-    for (struct trash_candidate *next = newest; next != NULL;
+    for (struct trash_candidate *next = newest; next != nullptr;
          next = older(tree, next)) {
         if (!has_existed(next, database, period)) {
             continue;
         }
-        if (chosen != NULL && !uncovers(next->entry, chosen->entry)) {
+        if (chosen != nullptr && !uncovers(next->entry, chosen->entry)) {
             break;
         }
         chosen = next;
     }
-    if (chosen != NULL) {
+    if (chosen != nullptr) {
         chosen->verdict = TRASH_RETURNS;
-        chosen->database = database != NULL ? database->entry->ino : 0;
+        chosen->database = database != nullptr ? database->entry->ino : 0;
     }
 }
 
@@ -426,9 +427,9 @@ static void drop_noncurrent(const struct trash_tree *tree)
     for (size_t i = 0; i < tree->n; i++) {
         const struct trash_candidate *version = &tree->candidates[i];
         const char *history = strstr(version->path, S3_HISTORY);
-        const char *space = history != NULL ? strchr(history, ' ') : NULL;
+        const char *space = history != nullptr ? strchr(history, ' ') : nullptr;
 
-        if (space != NULL && version->verdict == TRASH_RETURNS) {
+        if (space != nullptr && version->verdict == TRASH_RETURNS) {
             if (strncmp(previous, version->path,
                         (size_t)(space - version->path) + 1) == 0) {
                 covered[n++] = version->entry->ino;
@@ -441,8 +442,8 @@ static void drop_noncurrent(const struct trash_tree *tree)
         struct trash_candidate *file = &tree->candidates[i];
 
         if (file->entry->series_ns == 0 &&
-            strstr(file->path, S3_HISTORY) == NULL &&
-            SEARCH(covered, n, by_u64, file->entry->ino) != NULL) {
+            strstr(file->path, S3_HISTORY) == nullptr &&
+            SEARCH(covered, n, by_u64, file->entry->ino) != nullptr) {
             file->verdict = TRASH_OBSOLETE;
         }
     }
@@ -453,7 +454,7 @@ static void choose_parent(const struct trash_tree *tree,
 {
     struct trash_candidate *parent = find_parent(tree, child);
 
-    if (parent != NULL) {
+    if (parent != nullptr) {
         assert(parent < child);
         parent->verdict = TRASH_RETURNS;
     }

@@ -29,7 +29,7 @@ static struct errmsg quote(const char *path)
     struct errmsg quoted = { "" };
     FILE *file = fmemopen(quoted.text, sizeof quoted.text - 1, "w");
 
-    if (file != NULL) {
+    if (file != nullptr) {
         path_print(path, file);
         (void)fclose(file);
     }
@@ -56,7 +56,7 @@ static int read_acl(const struct path_cache *live,
                     const Gabion__Attr *attr,
                     ProtobufCBinaryData *ret_acl)
 {
-    Gabion__GetXattrReply *reply = NULL;
+    Gabion__GetXattrReply *reply = nullptr;
     int rc = -ENODATA;
 
     *ret_acl = wire_text("");
@@ -69,7 +69,7 @@ static int read_acl(const struct path_cache *live,
         *ret_acl = reply->value;
         ret_acl->data =
             (uint8_t *)arena_copy(live->arena, ret_acl->data, ret_acl->len);
-        gabion__get_xattr_reply__free_unpacked(reply, NULL);
+        gabion__get_xattr_reply__free_unpacked(reply, nullptr);
     }
     return rc == -ENODATA ? 0 : rc;
 }
@@ -149,7 +149,7 @@ static int check_neighbours(const struct trash_plan *plan,
     }
     assert(directory->is_listed);
     directory->is_checked = true;
-    for (struct path_node *node = directory->children; node != NULL;
+    for (struct path_node *node = directory->children; node != nullptr;
          node = node->sibling) {
         int rc;
 
@@ -182,7 +182,7 @@ static size_t stage_of(const struct trash_candidate *candidate,
     if (!S_ISDIR(node->attr.mode)) {
         return candidate->role == TRASH_PLAIN ? STAGE_FILES : STAGE_JOURNALS;
     }
-    for (; node->parent != NULL; node = node->parent) {
+    for (; node->parent != nullptr; node = node->parent) {
         depth++;
     }
     return depth;
@@ -234,7 +234,7 @@ static const char *find_obstacle(const Gabion__TrashEntry *entry,
     }
     return ino_realm(directory->ino) != ino_realm(trash_key_parent(&entry->key))
                ? "the destination is in another volume"
-               : NULL;
+               : nullptr;
 }
 
 /* Create `node` with the owners and the mode of `model`. Only the owner gets
@@ -291,7 +291,8 @@ static int create_parents(const struct trash_plan *plan,
             model = model->parent;
         }
         if (!S_ISDIR(model->attr.mode) ||
-            find_obstacle(candidate->entry, &missing->parent->attr) != NULL) {
+            find_obstacle(candidate->entry, &missing->parent->attr) !=
+                nullptr) {
             break;
         }
         rc = create_like(plan, model, missing);
@@ -307,7 +308,7 @@ static int fill_vacancy(struct trash_plan *plan,
     int rc = path_cache_stat(plan->live, node->parent);
     const char *obstacle = find_obstacle(candidate->entry, &node->parent->attr);
 
-    if (rc != 0 || obstacle != NULL) {
+    if (rc != 0 || obstacle != nullptr) {
         if (rc == 0 && plan->n_blocked++ == 0) {
             errmsg_set(&plan->why, "%s", obstacle);
         }
@@ -330,7 +331,7 @@ int trash_plan_add(struct trash_plan *plan,
 {
     const Gabion__Attr *old = candidate->entry->attr;
     struct path_cache *live = plan->live;
-    struct path_node *database = NULL;
+    struct path_node *database = nullptr;
     struct path_node *node;
     int rc =
         path_cache_find(live, path, !path_is_within(plan->to, path), &node);
@@ -346,7 +347,7 @@ int trash_plan_add(struct trash_plan *plan,
         return merge_directory(plan, old, node, path);
     }
     if (node->attr.ino != 0 ||
-        (database != NULL && database->attr.ino != candidate->database)) {
+        (database != nullptr && database->attr.ino != candidate->database)) {
         plan->n_taken++;
         return 0;
     }

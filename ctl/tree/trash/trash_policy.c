@@ -105,7 +105,7 @@ int trash_follow_policy(const char *path,
 {
     static const struct tree_command without_options = { 0 };
     char real[PATH_MAX];
-    const char *operand = realpath(path, real) != NULL ? real : path;
+    const char *operand = realpath(path, real) != nullptr ? real : path;
     struct tree_call call = { .command = &without_options,
                               .operands = &operand,
                               .n_operands = 1,

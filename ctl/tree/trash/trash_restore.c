@@ -38,7 +38,7 @@ struct restore {
 
 static bool has_option(const struct restore *restore, const char *name)
 {
-    return tree_call_option(restore->view.call, name) != NULL;
+    return tree_call_option(restore->view.call, name) != nullptr;
 }
 
 static bool is_below(const char *path, const char *top)
@@ -88,8 +88,8 @@ static uint64_t identify(const struct restore *restore)
     uint64_t id = 0;
 
     for (size_t i = 0; i < sizeof words / sizeof words[0]; i++) {
-        id = hash_buffer(id, words[i] != NULL ? words[i] : "",
-                         words[i] != NULL ? strlen(words[i]) + 1 : 0);
+        id = hash_buffer(id, words[i] != nullptr ? words[i] : "",
+                         words[i] != nullptr ? strlen(words[i]) + 1 : 0);
     }
     return id | 1;
 }
@@ -103,7 +103,7 @@ static bool can_store_undo(const struct restore *restore)
 
 static int load_undo(struct restore *restore)
 {
-    struct trash_pages pages = { NULL, 0 };
+    struct trash_pages pages = { nullptr, 0 };
     int rc;
 
     gabion__trash_undo__init(&restore->undo);
@@ -113,7 +113,7 @@ static int load_undo(struct restore *restore)
                                 READ_TRASH_REQUEST(.undo = restore->undo.id),
                                 &pages)
              : 0;
-    if (rc == 0 && pages.n > 0 && pages.pages[0]->undo != NULL) {
+    if (rc == 0 && pages.n > 0 && pages.pages[0]->undo != nullptr) {
         restore->undo.first_ns = pages.pages[0]->undo->first_ns;
         restore->undo.last_ns = pages.pages[0]->undo->last_ns;
         restore->undo.beside = pages.pages[0]->undo->beside;
@@ -163,7 +163,8 @@ static bool is_of_conversion(const struct restore *restore,
                          ? 0
                          : strlen(restore->view.top.path) - 1;
 
-    return strstr(candidate->path + skipped, "/" TEMPORARY_OF_CONVERT) != NULL;
+    return strstr(candidate->path + skipped, "/" TEMPORARY_OF_CONVERT) !=
+           nullptr;
 }
 
 static bool is_selected(const struct restore *restore,
@@ -174,7 +175,7 @@ static bool is_selected(const struct restore *restore,
     int64_t removed_ns = candidate->entry->removed_ns;
     char number[24];
 
-    if (inode != NULL) {
+    if (inode != nullptr) {
         (void)snprintf(number, sizeof number, "%" PRIu64,
                        ino_to_st_ino(candidate->entry->ino));
         if (strcmp(candidate->path, view->top.path) != 0 ||
@@ -184,8 +185,8 @@ static bool is_selected(const struct restore *restore,
     }
     /* --since has moved on since the earlier command. */
     return path_is_within(candidate->path, view->top.path) &&
-           strstr(candidate->path, S3_UPLOADS) == NULL &&
-           strstr(candidate->path, S3_QUEUES) == NULL &&
+           strstr(candidate->path, S3_UPLOADS) == nullptr &&
+           strstr(candidate->path, S3_QUEUES) == nullptr &&
            !is_of_conversion(restore, candidate) &&
            removed_ns <= view->before_ns &&
            (removed_ns >= view->since_ns ||
@@ -206,11 +207,11 @@ static int look_around(struct restore *restore,
     candidate->is_taken =
         node->attr.ino != 0 && !goes_beside(restore, candidate) &&
         !(has_option(restore, "to") && candidate->entry->series_ns != 0);
-    if (rc == 0 && database != NULL) {
+    if (rc == 0 && database != nullptr) {
         rc = path_cache_find(&restore->live, database, lists, &node);
         candidate->has_live_database = S_ISREG(node->attr.mode);
     }
-    if (rc == 0 && database != NULL && !candidate->has_live_database) {
+    if (rc == 0 && database != nullptr && !candidate->has_live_database) {
         database = rebase(&restore->arena, database, restore->view.top.path,
                           destination(restore));
         rc = path_cache_find(&restore->live, database, lists, &node);
@@ -461,7 +462,7 @@ static struct outcome add_up(const struct trash_plan *plan)
     struct outcome outcome = { .n_planned = plan->n_blocked,
                                .n_taken = plan->n_taken,
                                .failure = plan->n_blocked > 0 ? plan->why.text
-                                                              : NULL };
+                                                              : nullptr };
 
     for (size_t i = 0; i < plan->n_ops; i++) {
         const struct trash_op *op = &plan->ops[i];
@@ -469,7 +470,7 @@ static struct outcome add_up(const struct trash_plan *plan)
         outcome.n_planned += op->kind == TRASH_OP_LINK;
         if (op->error == EEXIST) {
             outcome.n_taken++;
-        } else if (op->error != 0 && outcome.failure == NULL) {
+        } else if (op->error != 0 && outcome.failure == nullptr) {
             outcome.failure =
                 op->error == ENOENT
                     ? "files have just moved: run the command again"
@@ -485,9 +486,9 @@ static struct outcome add_up(const struct trash_plan *plan)
 static void print_json(const struct restore *restore, struct outcome outcome)
 {
     const struct trash_plan *plan = &restore->plan;
-    json_t *paths = has_option(restore, "dry-run") ? json_array() : NULL;
+    json_t *paths = has_option(restore, "dry-run") ? json_array() : nullptr;
 
-    for (size_t i = 0; paths != NULL && i < plan->n_ops; i++) {
+    for (size_t i = 0; paths != nullptr && i < plan->n_ops; i++) {
         if (plan->ops[i].kind == TRASH_OP_LINK) {
             json_append(&paths, json_text(plan->ops[i].path));
         }
@@ -546,7 +547,7 @@ static int report(const struct restore *restore)
 {
     struct outcome outcome = add_up(&restore->plan);
 
-    if (outcome.failure != NULL) {
+    if (outcome.failure != nullptr) {
         errmsg_set(
             restore->view.msg, "%s %" PRIu64 " of %" PRIu64 " entries: %s",
             has_option(restore, "dry-run") ? "would restore" : "restored",
@@ -573,9 +574,10 @@ static int run(struct restore *restore)
     struct trash_view *view = &restore->view;
     const char *option = tree_call_option(view->call, "to");
     struct tree_path to = view->top;
-    int rc = option != NULL ? tree_path_find(view->call->rpc, view->call->map,
-                                             option, &to, view->msg)
-                            : 0;
+    int rc = option != nullptr
+                 ? tree_path_find(view->call->rpc, view->call->map, option, &to,
+                                  view->msg)
+                 : 0;
 
     if (rc == 0) {
         restore->to = arena_strdup(&restore->arena, to.path);

@@ -44,12 +44,12 @@ static int parse(const struct tree_call *call,
 {
     const char *keep = tree_call_option(call, "keep");
 
-    rule->is_set = keep != NULL;
-    if (rule->is_set == (tree_call_option(call, "off") != NULL)) {
+    rule->is_set = keep != nullptr;
+    if (rule->is_set == (tree_call_option(call, "off") != nullptr)) {
         errmsg_set(msg, "give either --keep TIME or --off");
         return -EINVAL;
     }
-    if (keep != NULL &&
+    if (keep != nullptr &&
         config_parse_seconds(keep, 0, KEEP_S_MAX, &rule->keep_s) != 0) {
         errmsg_set(
             msg,
@@ -164,7 +164,7 @@ static int confirm(struct trash_view *view,
         tree_call_option(call, "keep"), implied_unit(call), impact.n_shortened,
         impact.n_shortened == 1 ? "entry" : "entries",
         size_text(impact.size).text);
-    rc = consent_ask(warning.text, tree_call_option(call, "yes") != NULL,
+    rc = consent_ask(warning.text, tree_call_option(call, "yes") != nullptr,
                      view->msg);
     *ret_grace_ms = clock_real_ns() / 1000000 + RETENTION_GRACE_MS;
     return rc;
@@ -211,7 +211,7 @@ static int set(struct trash_view *view, const Gabion__TrashRule *rule)
     if (rc == 0 && rule->keep_s > 0 && !was_on) {
         const struct timespec pause = { .tv_sec = MOUNTS_LEARN_S };
 
-        (void)nanosleep(&pause, NULL);
+        (void)nanosleep(&pause, nullptr);
     }
     return trash_view_fail(view, rc);
 }

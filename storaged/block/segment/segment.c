@@ -41,8 +41,8 @@ bool segment_parse_name(const char *name,
     if (strlen(name) != SEGMENT_NAME_SIZE - 1) {
         return false;
     }
-    number = strtoull(name, NULL, 16);
-    salt = strtoull(name + 17, NULL, 16);
+    number = strtoull(name, nullptr, 16);
+    salt = strtoull(name + 17, nullptr, 16);
     segment_name(number, salt, again);
     if (number == 0 || number >> (63 - PLACE_BITS) != 0 ||
         strcmp(name, again) != 0) {
@@ -152,8 +152,8 @@ ssize_t segment_read(struct disk *disk,
                      int n_iov,
                      int flags)
 {
-    const struct block_payload target = { iov + 1, (size_t)n_iov - 1, 0, NULL,
-                                          0 };
+    const struct block_payload target = { iov + 1, (size_t)n_iov - 1, 0,
+                                          nullptr, 0 };
     struct iovec window[WINDOW_PARTS];
     size_t size = 0;
     size_t done = 0;
@@ -304,7 +304,7 @@ static int erase_headers(struct disk *disk,
                          uint32_t end)
 {
     static const uint8_t zeros[RECORD_HEADER_MIN];
-    struct iovec iov = { NULL, sizeof zeros };
+    struct iovec iov = { nullptr, sizeof zeros };
     struct record record;
 
     memcpy(&iov.iov_base, &(const void *){ zeros }, sizeof iov.iov_base);

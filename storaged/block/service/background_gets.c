@@ -40,7 +40,7 @@ static void serve_in_turn(const struct get *get, bool is_overdue)
                                 : disk_scheduler_wait(scheduler, DISK_REPAIR);
     struct block_key key;
 
-    if (validate_block_key(message->key, &key, NULL) == 0) {
+    if (validate_block_key(message->key, &key, nullptr) == 0) {
         block_prefetch(gets->store, &key, message->length,
                        disk_scheduler_has_requests(scheduler));
     }
@@ -66,7 +66,7 @@ void background_gets_submit(struct background_gets *gets,
 {
     struct get *get = malloc(sizeof *get);
 
-    if (get == NULL) {
+    if (get == nullptr) {
         rpc_reject(request, -ENOMEM, "out of memory");
         return;
     }
@@ -83,10 +83,10 @@ int background_gets_new(struct block_store *store,
     struct background_gets *gets = malloc(sizeof *gets);
     int rc;
 
-    if (gets == NULL) {
+    if (gets == nullptr) {
         return -ENOMEM;
     }
-    *gets = (struct background_gets){ store, NULL, serve, context };
+    *gets = (struct background_gets){ store, nullptr, serve, context };
     rc = thread_pool_new_shared("repair-read", 1, &gets->pool);
     if (rc != 0) {
         free(gets);
@@ -98,7 +98,7 @@ int background_gets_new(struct block_store *store,
 
 void background_gets_free(struct background_gets *gets)
 {
-    if (gets != NULL) {
+    if (gets != nullptr) {
         thread_pool_free(gets->pool);
         free(gets);
     }

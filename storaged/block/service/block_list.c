@@ -31,7 +31,8 @@ static int list_read(struct block_store *store,
     list->blocks = calloc(limit, sizeof *list->blocks);
     list->entries = calloc(limit, sizeof *list->entries);
     list->infos = calloc(limit, sizeof(Gabion__BlockInfo *));
-    if (list->blocks != NULL && list->entries != NULL && list->infos != NULL) {
+    if (list->blocks != nullptr && list->entries != nullptr &&
+        list->infos != nullptr) {
         rc = block_store_list(store, after, limit, list->blocks, &list->n);
     }
     for (size_t i = 0; rc == 0 && i < list->n; i++) {
@@ -59,7 +60,7 @@ int block_list_read(struct block_store *store,
     struct block_key after;
     int rc = 0;
 
-    if (message->after != NULL) {
+    if (message->after != nullptr) {
         rc = validate_block_key(message->after, &after, msg);
     }
     if (rc < 0) {
@@ -70,6 +71,6 @@ int block_list_read(struct block_store *store,
                    LIST_BLOCKS_MAX);
         return -EINVAL;
     }
-    return list_read(store, message->after != NULL ? &after : NULL,
+    return list_read(store, message->after != nullptr ? &after : nullptr,
                      message->limit, list);
 }

@@ -166,7 +166,7 @@ static void reply_put(struct block_service *service,
     reply.error = block_outcome_error(service, request, outcome);
     reply.detail = block_outcome_detail(outcome);
     reply.instance = block_store_instance(service->store);
-    rpc_reply(request, &reply.base, NULL, 0, 0);
+    rpc_reply(request, &reply.base, nullptr, 0, 0);
 }
 
 static void run_room_job(struct pool_job *pool_job)
@@ -181,12 +181,12 @@ static void run_room_job(struct pool_job *pool_job)
         rc = clock_mono_ms() < job->until_ms
                  ? block_compact_urgently(service->store)
                  : -ETIMEDOUT;
-        if (job->put != NULL) {
+        if (job->put != nullptr) {
             outcome = try_put(service, job->put, false);
         }
     } while (outcome.rc == -ENOSPC &&
              (rc == 0 || (rc == -EAGAIN && backoff_wait(&backoff) == 0)));
-    if (job->put != NULL) {
+    if (job->put != nullptr) {
         reply_put(service, job->put, &outcome);
     } else {
         service->is_making_room = false;
@@ -200,14 +200,14 @@ static bool make_room(struct block_service *service, struct rpc_request *put)
 {
     struct room_job *job = malloc(sizeof *job);
 
-    if (job == NULL) {
+    if (job == nullptr) {
         return false;
     }
     *job = (struct room_job){
         .job = { .run = run_room_job },
         .service = service,
         .put = put,
-        .until_ms = clock_mono_ms() + (put != NULL ? ROOM_MS : ROOM_MS / 4),
+        .until_ms = clock_mono_ms() + (put != nullptr ? ROOM_MS : ROOM_MS / 4),
     };
     thread_pool_submit(service->room, &job->job);
     return true;
@@ -249,7 +249,7 @@ static void reply_sync(struct block_service *service,
     reply.error = block_outcome_error(service, request, outcome);
     reply.detail = block_outcome_detail(outcome);
     reply.instance = block_store_instance(service->store);
-    rpc_reply(request, &reply.base, NULL, 0, 0);
+    rpc_reply(request, &reply.base, nullptr, 0, 0);
 }
 
 /* Run one sync for all requests that are waiting now. */
@@ -262,10 +262,10 @@ static void run_sync(struct pool_job *job)
 
     (void)pthread_mutex_lock(&service->lock);
     waiters = service->waiters;
-    service->waiters = NULL;
+    service->waiters = nullptr;
     (void)pthread_mutex_unlock(&service->lock);
     outcome.rc = block_store_sync(service->store);
-    while (waiters != NULL) {
+    while (waiters != nullptr) {
         struct sync_waiter *waiter = waiters;
 
         waiters = waiter->next;
@@ -280,12 +280,12 @@ static void wait_for_sync(struct block_service *service,
     struct sync_waiter *waiter = malloc(sizeof *waiter);
     bool is_first;
 
-    if (waiter == NULL) {
+    if (waiter == nullptr) {
         rpc_reject(request, -ENOMEM, "out of memory");
         return;
     }
     (void)pthread_mutex_lock(&service->lock);
-    is_first = service->waiters == NULL;
+    is_first = service->waiters == nullptr;
     *waiter = (struct sync_waiter){ request, service->waiters };
     service->waiters = waiter;
     (void)pthread_mutex_unlock(&service->lock);
@@ -336,7 +336,7 @@ static void serve_delete(struct rpc_request *request, void *context)
                        &reply.n_blocks, &outcome.msg);
     reply.error = block_outcome_error(service, request, &outcome);
     reply.detail = block_outcome_detail(&outcome);
-    rpc_reply(request, &reply.base, NULL, 0, 0);
+    rpc_reply(request, &reply.base, nullptr, 0, 0);
 }
 
 /* ------------------------------------------------------------------ lists */
@@ -347,7 +347,7 @@ static void serve_list(struct rpc_request *request, void *context)
     const Gabion__ListBlocksRequest *message =
         (const void *)rpc_request_message(request);
     struct outcome outcome = { 0, { "" } };
-    struct block_list list = { NULL, NULL, NULL, 0 };
+    struct block_list list = { nullptr, nullptr, nullptr, 0 };
     Gabion__ListBlocksReply reply;
 
     gabion__list_blocks_reply__init(&reply);
@@ -362,7 +362,7 @@ static void serve_list(struct rpc_request *request, void *context)
     reply.n_block = list.n;
     reply.block = list.infos;
     reply.more = outcome.rc == 0 && list.n == message->limit;
-    rpc_reply(request, &reply.base, NULL, 0, 0);
+    rpc_reply(request, &reply.base, nullptr, 0, 0);
     block_list_close(&list);
 }
 
@@ -388,7 +388,7 @@ static void serve_verify(struct rpc_request *request, void *context)
     }
     reply.error = block_outcome_error(service, request, &outcome);
     reply.detail = block_outcome_detail(&outcome);
-    rpc_reply(request, &reply.base, NULL, 0, 0);
+    rpc_reply(request, &reply.base, nullptr, 0, 0);
 }
 
 /* ------------------------------------------------------------- statistics */
@@ -409,7 +409,7 @@ static int get_stats(struct block_service *service,
     /* A writer that waits for space polls these figures. */
     if (rc == 0 && block_compact_is_urgent(ret_stats) &&
         !atomic_exchange(&service->is_making_room, true) &&
-        !make_room(service, NULL)) {
+        !make_room(service, nullptr)) {
         service->is_making_room = false;
     }
     return rc;
@@ -477,19 +477,19 @@ static void serve_stats(struct rpc_request *request, void *context)
         reply.incarnation = service->incarnation;
         reply.now_ns = clock_local_ns();
         reply.n_held_orphans =
-            service->n_held_orphans != NULL ? *service->n_held_orphans : 0;
+            service->n_held_orphans != nullptr ? *service->n_held_orphans : 0;
         (void)pthread_mutex_lock(&service->lock);
         conf_warning = service->conf_warning;
         (void)pthread_mutex_unlock(&service->lock);
         reply.conf_warning = conf_warning.text;
-        if (service->send_stats != NULL) {
+        if (service->send_stats != nullptr) {
             service->send_stats(service->stats_context, request, &reply);
             return;
         }
     }
     reply.error = block_outcome_error(service, request, &outcome);
     reply.detail = block_outcome_detail(&outcome);
-    rpc_reply(request, &reply.base, NULL, 0, 0);
+    rpc_reply(request, &reply.base, nullptr, 0, 0);
 }
 
 static void serve_set_aside(struct rpc_request *request, void *context)
@@ -517,7 +517,7 @@ static void serve_set_aside(struct rpc_request *request, void *context)
     reply.detail = block_outcome_detail(&outcome);
     reply.filesystem = result.filesystem;
     reply.is_overdrawn = result.is_overdrawn;
-    rpc_reply(request, &reply.base, NULL, 0, 0);
+    rpc_reply(request, &reply.base, nullptr, 0, 0);
 }
 
 /* --------------------------------------------------------------- handlers */
@@ -660,7 +660,7 @@ static void on_stats(struct rpc_request *request, void *context)
     struct block_service *service = context;
 
     if (message->clock_only && message->cluster == service->cluster &&
-        service->send_stats != NULL) {
+        service->send_stats != nullptr) {
         Gabion__NodeStatsReply reply;
 
         gabion__node_stats_reply__init(&reply);
@@ -679,7 +679,7 @@ int block_service_new(const struct block_service_options *options,
     struct block_service *service = calloc(1, sizeof *service);
     int rc;
 
-    if (service == NULL) {
+    if (service == nullptr) {
         return -ENOMEM;
     }
     service->store = options->store;
@@ -687,7 +687,7 @@ int block_service_new(const struct block_service_options *options,
     service->node = options->node;
     service->incarnation = options->incarnation;
     service->sync_job.run = run_sync;
-    (void)pthread_mutex_init(&service->lock, NULL);
+    (void)pthread_mutex_init(&service->lock, nullptr);
     rc = thread_pool_new("block-io",
                          options->n_threads > 0 ? options->n_threads
                                                 : BLOCK_SERVICE_THREADS,
@@ -735,7 +735,7 @@ void block_service_bind(struct block_service *service,
 
 void block_service_free(struct block_service *service)
 {
-    if (service == NULL) {
+    if (service == nullptr) {
         return;
     }
     background_gets_free(service->gets);

@@ -27,7 +27,7 @@ int get_request_verify(struct block_service *service,
 {
     int rc = block_store_verify(service->store, key);
 
-    if ((rc == -EBADMSG || rc == -EIO) && service->damaged != NULL) {
+    if ((rc == -EBADMSG || rc == -EIO) && service->damaged != nullptr) {
         service->damaged(service->damaged_context);
     }
     return rc;
@@ -99,7 +99,7 @@ static void reply_get(struct block_service *service,
     reply.n_more = more->n;
     reply.more = more->replies;
     rpc_reply(request, &reply.base, piece->buf, piece->start,
-              piece->buf != NULL ? piece->length : 0);
+              piece->buf != nullptr ? piece->length : 0);
 }
 
 /* Reply to a GetBlock. With `cached`, return false instead of blocking on the
@@ -111,7 +111,7 @@ static bool try_get(struct block_service *service,
     const Gabion__GetBlockRequest *message =
         (const void *)rpc_request_message(request);
     struct outcome outcome = { 0, { "" } };
-    struct block_piece piece = { .buf = NULL };
+    struct block_piece piece = { .buf = nullptr };
     struct more_ranges more; /* big: only what is used is set */
     struct block_key key;
     bool is_read = true;
@@ -143,7 +143,7 @@ void get_request_finish(void *context, void *request, struct block_piece *piece)
     struct outcome outcome = { 0, { "" } };
     struct more_ranges more;
 
-    if (piece == NULL) {
+    if (piece == nullptr) {
         (void)request_job_submit(service->transfers, request, get_request_serve,
                                  service);
         return;
@@ -193,6 +193,6 @@ void get_request_start(struct block_service *service,
                (read_ahead_would_overtake(service->ahead, &get) ||
                 !try_quickly(service, request, get.length)) &&
                !read_ahead_note_miss(service->ahead, &get)) {
-        get_request_finish(service, request, NULL);
+        get_request_finish(service, request, nullptr);
     }
 }

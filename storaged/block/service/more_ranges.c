@@ -43,7 +43,7 @@ static void read_range(struct block_store *store,
     struct block_key key;
     int rc = validate_block_key(range->key, &key, &unused);
 
-    ret_piece->buf = NULL;
+    ret_piece->buf = nullptr;
     if (rc == 0) {
         rc = block_store_get(store, &key, range->offset, range->length, cached,
                              ret_piece);

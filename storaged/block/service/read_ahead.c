@@ -143,7 +143,7 @@ static void reset_locked(struct stream *stream)
     struct held_span *held = LIST_FIRST(&stream->spans);
 
     assert(STAILQ_EMPTY(&stream->waiters));
-    while (held != NULL) {
+    while (held != nullptr) {
         struct held_span *next = LIST_NEXT(held, link);
 
         free_span(held);
@@ -158,7 +158,7 @@ static const struct index_row *find_held(const struct stream *stream,
                                          uint32_t stripe,
                                          struct held_span **ret_held)
 {
-    for (struct held_span *held = LIST_FIRST(&stream->spans); held != NULL;
+    for (struct held_span *held = LIST_FIRST(&stream->spans); held != nullptr;
          held = LIST_NEXT(held, link)) {
         for (size_t i = 0; i < held->span.n_rows; i++) {
             if (held->span.rows[i].key.stripe == stripe) {
@@ -167,7 +167,7 @@ static const struct index_row *find_held(const struct stream *stream,
             }
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static bool serve_locked(struct read_ahead *ahead,
@@ -178,8 +178,8 @@ static bool serve_locked(struct read_ahead *ahead,
     struct held_span *held;
     const struct index_row *row = find_held(stream, get->key.stripe, &held);
 
-    if (row == NULL || block_span_get(&held->span, row, get->offset,
-                                      get->length, ret_piece) != 0) {
+    if (row == nullptr || block_span_get(&held->span, row, get->offset,
+                                         get->length, ret_piece) != 0) {
         return false;
     }
     block_get_count(ahead->store, ret_piece);
@@ -211,7 +211,7 @@ static bool continues(const struct stream *stream, uint64_t stripe)
         high += LEAD_MAX;
     }
     return (stripe + DISORDER >= low && stripe <= high + DISORDER) ||
-           find_held(stream, (uint32_t)stripe, &held) != NULL;
+           find_held(stream, (uint32_t)stripe, &held) != nullptr;
 }
 
 /* Return the stream that a get continues, or a new one; NULL if all are queued.
@@ -219,8 +219,8 @@ static bool continues(const struct stream *stream, uint64_t stripe)
 static struct stream *find_stream_locked(struct read_ahead *ahead,
                                          const struct block_key *key)
 {
-    struct stream *watched = NULL;
-    struct stream *oldest = NULL;
+    struct stream *watched = nullptr;
+    struct stream *oldest = nullptr;
 
     for (size_t i = 0; i < STREAMS_MAX; i++) {
         struct stream *stream = &ahead->streams[i];
@@ -233,15 +233,15 @@ static struct stream *find_stream_locked(struct read_ahead *ahead,
             }
         }
         if (stream->state != STREAM_QUEUED &&
-            (oldest == NULL || stream->used_ms < oldest->used_ms)) {
+            (oldest == nullptr || stream->used_ms < oldest->used_ms)) {
             oldest = stream;
         }
     }
-    if (watched != NULL && continues(watched, key->stripe)) {
+    if (watched != nullptr && continues(watched, key->stripe)) {
         return watched;
     }
-    watched = watched != NULL ? watched : oldest;
-    if (watched != NULL) {
+    watched = watched != nullptr ? watched : oldest;
+    if (watched != nullptr) {
         reset_locked(watched);
         watched->state = STREAM_WATCHED;
         watched->key = *key;
@@ -293,7 +293,7 @@ static int wait_locked(struct stream *stream, const struct ahead_get *get)
         return -ENOENT;
     }
     waiter = calloc(1, sizeof *waiter);
-    if (waiter == NULL) {
+    if (waiter == nullptr) {
         return -ENOENT;
     }
     waiter->get = *get;
@@ -313,7 +313,7 @@ int read_ahead_get(struct read_ahead *ahead,
     }
     LOCK_GUARD(&ahead->lock);
     stream = find_stream_locked(ahead, &get->key);
-    if (stream == NULL) {
+    if (stream == nullptr) {
         return -ENOENT;
     }
     record_get_locked(ahead, stream, get);
@@ -375,7 +375,7 @@ static void take_ready_locked(struct read_ahead *ahead,
     struct waiter_list rest = STAILQ_HEAD_INITIALIZER(rest);
     struct waiter *waiter;
 
-    while ((waiter = STAILQ_FIRST(&stream->waiters)) != NULL) {
+    while ((waiter = STAILQ_FIRST(&stream->waiters)) != nullptr) {
         bool is_ready =
             serve_locked(ahead, stream, &waiter->get, &waiter->piece) ||
             stream->state != STREAM_QUEUED ||
@@ -392,10 +392,10 @@ static void complete_all(struct read_ahead *ahead, struct waiter_list *list)
 {
     struct waiter *waiter;
 
-    while ((waiter = STAILQ_FIRST(list)) != NULL) {
+    while ((waiter = STAILQ_FIRST(list)) != nullptr) {
         STAILQ_REMOVE_HEAD(list, link);
         ahead->done(ahead->context, waiter->get.request,
-                    waiter->piece.buf != NULL ? &waiter->piece : NULL);
+                    waiter->piece.buf != nullptr ? &waiter->piece : nullptr);
         free(waiter);
     }
 }
@@ -408,11 +408,11 @@ static bool begin_turn(struct read_ahead *ahead, struct turn *turn)
 
     LOCK_GUARD(&ahead->lock);
     stream = TAILQ_FIRST(&ahead->queue);
-    while (stream != NULL && STAILQ_EMPTY(&stream->waiters)) {
+    while (stream != nullptr && STAILQ_EMPTY(&stream->waiters)) {
         stream = TAILQ_NEXT(stream, link);
     }
-    stream = stream != NULL ? stream : TAILQ_FIRST(&ahead->queue);
-    if (stream == NULL) {
+    stream = stream != nullptr ? stream : TAILQ_FIRST(&ahead->queue);
+    if (stream == nullptr) {
         return false;
     }
     *turn = (struct turn){
@@ -468,7 +468,7 @@ static int read_span(struct read_ahead *ahead, struct turn *turn, size_t *at)
     struct held_span *held = calloc(1, sizeof *held);
     bool is_direct = !note_recent(ahead, &rows[0].key) ||
                      direct_io_suits_get(ahead->store, rows[0].length);
-    int rc = held == NULL
+    int rc = held == nullptr
                  ? -ENOMEM
                  : block_span_read(ahead->store, rows, turn->n_rows - *at,
                                    is_direct, &held->span);
@@ -513,10 +513,10 @@ static void shorten_turn(struct read_ahead *ahead, struct turn *turn, size_t at)
     }
     LOCK_GUARD(&ahead->lock);
     for (const struct stream *stream = TAILQ_FIRST(&ahead->queue);
-         stream != NULL; stream = TAILQ_NEXT(stream, link)) {
+         stream != nullptr; stream = TAILQ_NEXT(stream, link)) {
         const struct waiter *waiter = STAILQ_FIRST(&stream->waiters);
 
-        if (stream != turn->stream && waiter != NULL &&
+        if (stream != turn->stream && waiter != nullptr &&
             waiter->since_ms <= limit_ms) {
             turn->n_rows = at;
             turn->key.stripe = end;
@@ -599,14 +599,14 @@ int read_ahead_new(struct block_store *store,
     struct read_ahead *ahead = calloc(1, sizeof *ahead);
     int rc;
 
-    if (ahead == NULL) {
+    if (ahead == nullptr) {
         return -ENOMEM;
     }
     ahead->store = store;
     ahead->done = done;
     ahead->context = context;
     TAILQ_INIT(&ahead->queue);
-    (void)pthread_mutex_init(&ahead->lock, NULL);
+    (void)pthread_mutex_init(&ahead->lock, nullptr);
     rc = worker_start_shared(&ahead->worker, "block-ahead", step, ahead, 0);
     if (rc != 0) {
         read_ahead_free(ahead);
@@ -618,7 +618,7 @@ int read_ahead_new(struct block_store *store,
 
 void read_ahead_free(struct read_ahead *ahead)
 {
-    if (ahead == NULL) {
+    if (ahead == nullptr) {
         return;
     }
     worker_stop(&ahead->worker);

@@ -26,7 +26,7 @@ bool request_job_submit(struct thread_pool *pool,
 {
     struct request_job *job = malloc(sizeof *job);
 
-    if (job == NULL) {
+    if (job == nullptr) {
         rpc_reject(request, -ENOMEM, "out of memory");
         return false;
     }

@@ -112,9 +112,10 @@ static int add_partial(struct block_store *store,
     int rc = ARRAY_GROW(&reply->partial, reply->n_partial);
     /* The bitmap follows the message. */
     Gabion__PartialBlock *partial =
-        rc == 0 ? malloc(sizeof *partial + n_words * sizeof(uint64_t)) : NULL;
+        rc == 0 ? malloc(sizeof *partial + n_words * sizeof(uint64_t))
+                : nullptr;
 
-    if (partial == NULL) {
+    if (partial == nullptr) {
         return -ENOMEM;
     }
     gabion__partial_block__init(partial);
@@ -174,7 +175,7 @@ static void run_check(struct rpc_request *request, void *context)
     block_store_unlock_placement(service->options.store);
     reply.error = -rc;
     reply.detail = msg.text;
-    rpc_reply(request, &reply.base, NULL, 0, 0);
+    rpc_reply(request, &reply.base, nullptr, 0, 0);
     for (size_t i = 0; i < reply.n_partial; i++) {
         free(reply.partial[i]);
     }
@@ -398,8 +399,8 @@ static void add_block(struct restore *restore,
     uint64_t stripes[STRIPE_WORDS] = { 0 };
     uint32_t n_stripes = 0;
     struct object_info object;
-    int rc = block->object != NULL
-                 ? validate_stored_object(block->object, &object, NULL)
+    int rc = block->object != nullptr
+                 ? validate_stored_object(block->object, &object, nullptr)
                  : -EINVAL;
 
     if (rc == 0 && block->index >= object.k + object.m) {
@@ -510,7 +511,7 @@ static void run_restore(struct rpc_request *request, void *context)
     }
     free(restore);
     (void)__atomic_fetch_sub(&service->n_restores, 1, __ATOMIC_RELAXED);
-    rpc_reply(request, &reply.base, NULL, 0, 0);
+    rpc_reply(request, &reply.base, nullptr, 0, 0);
 }
 
 /* ----------------------------------------------------------------- handlers */
@@ -527,10 +528,10 @@ static void on_restore(struct rpc_request *request, void *context)
     struct restore_service *service = context;
     unsigned n = __atomic_fetch_add(&service->n_restores, 1, __ATOMIC_RELAXED);
     struct restore *restore =
-        n < RESTORE_REQUESTS_MAX ? calloc(1, sizeof *restore) : NULL;
+        n < RESTORE_REQUESTS_MAX ? calloc(1, sizeof *restore) : nullptr;
     Gabion__RestoreBlocksReply reply;
 
-    if (restore != NULL) {
+    if (restore != nullptr) {
         restore->service = service;
         restore->generation =
             deleted_objects_generation(service->options.store);
@@ -540,10 +541,10 @@ static void on_restore(struct rpc_request *request, void *context)
         }
     }
     (void)__atomic_fetch_sub(&service->n_restores, 1, __ATOMIC_RELAXED);
-    if (restore == NULL) {
+    if (restore == nullptr) {
         gabion__restore_blocks_reply__init(&reply);
         reply.error = EBUSY;
-        rpc_reply(request, &reply.base, NULL, 0, 0);
+        rpc_reply(request, &reply.base, nullptr, 0, 0);
     }
     free(restore);
 }
@@ -599,15 +600,15 @@ int restore_service_new(const struct restore_options *options,
     struct restore_service *service = calloc(1, sizeof *service);
     int rc;
 
-    if (service == NULL) {
+    if (service == nullptr) {
         return -ENOMEM;
     }
     service->options = *options;
     service->options.map = cluster_map_ref(options->map);
     service->limit.bytes = options->map->repair_bytes_per_s;
     service->meter.total = rebuild_meter_load(options->store);
-    (void)pthread_mutex_init(&service->stream_lock, NULL);
-    (void)pthread_mutex_init(&service->lock, NULL);
+    (void)pthread_mutex_init(&service->stream_lock, nullptr);
+    (void)pthread_mutex_init(&service->lock, nullptr);
     clock_cond_init(&service->changed);
     rc = make_objio(service);
     if (rc == 0) {
@@ -656,7 +657,7 @@ void restore_service_stop(struct restore_service *service)
 
 void restore_service_free(struct restore_service *service)
 {
-    if (service == NULL) {
+    if (service == nullptr) {
         return;
     }
     thread_pool_free(service->checks);

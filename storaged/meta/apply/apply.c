@@ -38,7 +38,7 @@ bool apply_is_fatal(int rc)
 
 static void result_free(Gabion__OpResult *result)
 {
-    gabion__op_result__free_unpacked(result, NULL);
+    gabion__op_result__free_unpacked(result, nullptr);
 }
 
 void apply_results_free(struct apply_results *results)
@@ -55,16 +55,16 @@ int apply_add_attr(struct apply *apply, const struct meta_inode *inode)
     static const struct meta_inode gone = { .ino = 0 };
     Gabion__OpResult *result = apply->result;
     uint64_t writer = 0;
-    int rc = inode != NULL ? apply_feed_inode(apply, inode) : 0;
+    int rc = inode != nullptr ? apply_feed_inode(apply, inode) : 0;
 
     if (rc != 0 || ARRAY_GROW(&result->attr, result->n_attr) != 0) {
         return rc != 0 ? rc : -ENOMEM;
     }
-    if (inode == NULL || meta_lock_below(apply->db, inode->ino, NULL)) {
+    if (inode == nullptr || meta_lock_below(apply->db, inode->ino, nullptr)) {
         inode = &gone;
     }
     result->attr[result->n_attr] = meta_inode_attr(inode);
-    if (result->attr[result->n_attr] == NULL) {
+    if (result->attr[result->n_attr] == nullptr) {
         return -ENOMEM;
     }
     if (inode->lease == META_LEASE_RANGES) {
@@ -107,7 +107,7 @@ int apply_get_unlocked(struct apply *apply,
                        uint64_t ino,
                        struct meta_inode *ret_inode)
 {
-    if (meta_lock_on_inode(apply->db, ino, NULL)) {
+    if (meta_lock_on_inode(apply->db, ino, nullptr)) {
         return -EINPROGRESS;
     }
     return meta_inode_get(apply->db, ino, ret_inode);
@@ -119,7 +119,7 @@ int apply_get_inode(struct apply *apply,
 {
     int rc = apply_get_unlocked(apply, ino, ret_inode);
 
-    if (rc == 0 && meta_lock_below(apply->db, ino, NULL)) {
+    if (rc == 0 && meta_lock_below(apply->db, ino, nullptr)) {
         rc = -EINPROGRESS;
     }
     return rc != 0 ? rc : apply_check_lease(apply, ret_inode);
@@ -222,7 +222,7 @@ static int dispatch(struct apply *apply)
     const Gabion__Op *op = apply->op;
     int rc;
 
-    if (op->cross_shard != NULL) {
+    if (op->cross_shard != nullptr) {
         return -ERR_CROSS_SHARD; /* it returns as a TxnApply */
     }
     rc = op_has(op, OP_BY_COORDINATOR) ? 0 : apply_check_slots(apply);
@@ -327,7 +327,7 @@ int apply_store_result(struct meta_db *db,
     struct meta_session *session = meta_db_session(db, session_id);
     int rc;
 
-    if (session == NULL) { /* a transaction may outlive its session */
+    if (session == nullptr) { /* a transaction may outlive its session */
         return meta_receipt_add(db, (struct result_key){ session_id, sequence },
                                 result);
     }
@@ -375,7 +375,7 @@ static int end_given_up(struct meta_db *db,
     refused.error = ESTALE;
     for (size_t i = 0; rc == 0 && i < op->n_given_up; i++) {
         uint64_t sequence = op->given_up[i];
-        Gabion__OpResult *kept = NULL;
+        Gabion__OpResult *kept = nullptr;
 
         if (sequence <= session->acked ||
             is_preparing(db, session->id, sequence)) {
@@ -396,11 +396,11 @@ static int dispatch_dependent(struct apply *apply)
 {
     const struct meta_session *session =
         meta_db_session(apply->db, apply->op->session);
-    Gabion__OpResult *kept = NULL;
+    Gabion__OpResult *kept = nullptr;
     int rc = apply_check_group(apply);
 
     if (rc == 0 && apply->op->depends_on != 0 && !apply->is_dependency_met &&
-        session != NULL &&
+        session != nullptr &&
         meta_db_feature_level(apply->db) >= FEATURE_LEVEL_GRANTS) {
         rc = get_kept(apply->db, session, apply->op->depends_on, &kept);
         if (rc == -ENOENT || (rc == 0 && kept->error != 0)) {
@@ -444,7 +444,7 @@ static int answer_closed(struct apply *apply)
         apply->result->error = EINPROGRESS;
         return 0;
     }
-    return rc == 0 && is_applied ? apply_add_attr(apply, NULL) : rc;
+    return rc == 0 && is_applied ? apply_add_attr(apply, nullptr) : rc;
 }
 
 /* Apply an op of a session once. `apply->result` may be replaced. */
@@ -456,18 +456,18 @@ static int apply_once(struct apply *apply)
     Gabion__OpResult *kept;
     int rc;
 
-    if (session == NULL && op->body_case != GABION__OP__BODY_OPEN_SESSION) {
+    if (session == nullptr && op->body_case != GABION__OP__BODY_OPEN_SESSION) {
         return answer_closed(apply);
     }
     if (op->sequence == 0 || op->sequence > INT64_MAX) {
         apply->result->error = EINVAL;
         return 0;
     }
-    if (session != NULL && op->sequence <= session->acked) {
+    if (session != nullptr && op->sequence <= session->acked) {
         apply->result->error = ESTALE;
         return 0;
     }
-    if (session != NULL) {
+    if (session != nullptr) {
         rc = end_given_up(db, session, op);
         if (rc != 0) {
             return rc;
@@ -522,7 +522,7 @@ static bool has_locked_attr(const struct meta_db *db,
     bool is_locked = false;
 
     for (size_t i = 0; i < result->n_attr && !is_locked; i++) {
-        is_locked = meta_lock_on_inode(db, result->attr[i]->ino, NULL);
+        is_locked = meta_lock_on_inode(db, result->attr[i]->ino, nullptr);
     }
     return is_locked;
 }
@@ -544,18 +544,18 @@ static int apply_op(struct meta_db *db,
                            .journal = journal };
     int rc;
 
-    apply.follows_success = before != NULL && before->error == 0 &&
+    apply.follows_success = before != nullptr && before->error == 0 &&
                             batch->op[index - 1]->session == op->session;
     apply.is_dependency_met = apply.follows_success &&
                               batch->op[index - 1]->sequence == op->depends_on;
 
     apply.result = malloc(sizeof *apply.result);
-    if (apply.result == NULL) {
+    if (apply.result == nullptr) {
         return -ENOMEM;
     }
     gabion__op_result__init(apply.result);
-    db->observed = db->observer.changes != NULL ? op : NULL;
-    if (op->follows && before != NULL && is_passing(before)) {
+    db->observed = db->observer.changes != nullptr ? op : nullptr;
+    if (op->follows && before != nullptr && is_passing(before)) {
         apply.result->error = EAGAIN;
         rc = 0;
     } else if (op->session == 0 &&
@@ -568,11 +568,11 @@ static int apply_op(struct meta_db *db,
     } else {
         rc = apply_once(&apply);
     }
-    if (db->observed != NULL && apply.is_done &&
+    if (db->observed != nullptr && apply.is_done &&
         !has_locked_attr(db, apply.result)) {
         db->observer.is_done(db->observer.context, op, apply.result);
     }
-    db->observed = NULL;
+    db->observed = nullptr;
     *ret_result = apply.result;
     return rc;
 }
@@ -592,7 +592,7 @@ int apply_entry(struct meta_db *db,
     }
     if (batch->n_op > 0) {
         ret_results->results = calloc(batch->n_op, sizeof(Gabion__OpResult *));
-        if (ret_results->results == NULL) {
+        if (ret_results->results == nullptr) {
             return -ENOMEM;
         }
     }
@@ -604,8 +604,8 @@ int apply_entry(struct meta_db *db,
         }
         if (rc == 0) {
             rc = apply_op(db, batch, i,
-                          i > 0 ? ret_results->results[i - 1] : NULL, &journal,
-                          &ret_results->results[i]);
+                          i > 0 ? ret_results->results[i - 1] : nullptr,
+                          &journal, &ret_results->results[i]);
             ret_results->n = i + 1;
         }
     }

@@ -56,7 +56,7 @@ static bool is_id_allowed(const struct apply *apply, const struct object_id *id)
     return object_id_shard(id) == db->id.shard &&
            (session == apply->op->session ||
             (session > 0 && session < db->counters.next_session &&
-             meta_db_session(db, session) == NULL));
+             meta_db_session(db, session) == nullptr));
 }
 
 static int check_objects(struct apply *apply, const Gabion__CommitWrites *op)
@@ -139,8 +139,8 @@ static bool is_extent_valid(const Gabion__CommitWrites *op,
 bool apply_write_changes_nothing(const Gabion__FileWrite *file)
 {
     return file->n_extent == 0 && file->n_hole == 0 && !file->sets_size &&
-           file->n_preallocated == 0 && file->end == 0 && file->set == NULL &&
-           file->mtime_ns == 0 && file->ctime_ns == 0;
+           file->n_preallocated == 0 && file->end == 0 &&
+           file->set == nullptr && file->mtime_ns == 0 && file->ctime_ns == 0;
 }
 
 static bool is_exempt(const struct apply *apply, const Gabion__FileWrite *file)
@@ -172,7 +172,7 @@ static int check_file(struct apply *apply,
     if (file->end > FILE_SIZE_MAX) {
         return -EFBIG;
     }
-    if (file->set != NULL && (file->set->valid & ~VALID_WITH_BYTES) != 0) {
+    if (file->set != nullptr && (file->set->valid & ~VALID_WITH_BYTES) != 0) {
         return -EINVAL;
     }
     for (size_t i = 0; i < file->n_extent; i++) {
@@ -415,11 +415,11 @@ static int set_with_data(struct apply *apply,
                          const Gabion__FileWrite *file,
                          struct meta_inode *inode)
 {
-    assert(file->set == NULL || (file->set->valid & ~VALID_WITH_BYTES) == 0);
+    assert(file->set == nullptr || (file->set->valid & ~VALID_WITH_BYTES) == 0);
     if (file->mtime_ns != 0) {
         inode->mtime_ns = file->mtime_ns;
     }
-    return file->set != NULL && apply_flags_check_op(apply->op, inode) == 0
+    return file->set != nullptr && apply_flags_check_op(apply->op, inode) == 0
                ? apply_set_plain(apply, file->set, inode)
                : 0;
 }
@@ -464,7 +464,7 @@ static int commit_file(struct apply *apply,
 
     assert(rc != -EINPROGRESS); /* check_file() has found no lock */
     if (rc == -ENOENT) {
-        return apply_add_attr(apply, NULL);
+        return apply_add_attr(apply, nullptr);
     }
     if (rc == 0 &&
         (file->n_extent > 0 || file->end > inode.size || file->n_hole > 0 ||
@@ -481,7 +481,7 @@ static int commit_file(struct apply *apply,
     if (rc != 0) {
         return rc;
     }
-    if (file->set != NULL && file->set->valid == 0) {
+    if (file->set != nullptr && file->set->valid == 0) {
         apply_feed_merge_mtime(apply);
     }
     if (file == op->file[0]) {

@@ -29,7 +29,7 @@ static int limit_row(const struct apply *apply)
 
 static size_t count_records(const struct meta_feed *feed)
 {
-    return feed->row != NULL ? feed->row->n_record : 0;
+    return feed->row != nullptr ? feed->row->n_record : 0;
 }
 
 int apply_feed_begin(struct apply *apply)
@@ -53,10 +53,10 @@ int apply_feed_adopt(const struct apply *apply,
                      const Gabion__SlotTransfer *move,
                      const Gabion__SlotChunk *last)
 {
-    Gabion__FeedRecord *record = NULL;
+    Gabion__FeedRecord *record = nullptr;
     int rc;
 
-    if (last->feed == NULL || last->feed->epoch == 0) {
+    if (last->feed == nullptr || last->feed->epoch == 0) {
         return 0;
     }
     rc = meta_feed_change(apply->db, last->feed);
@@ -71,7 +71,7 @@ int apply_feed_adopt(const struct apply *apply,
     record->source = move->from;
     record->move = move->number;
     record->source_position = wire_new(&gabion__feed_position__descriptor);
-    if (record->source_position == NULL) {
+    if (record->source_position == nullptr) {
         return -ENOMEM;
     }
     record->source_position->epoch = last->feed->epoch;
@@ -143,11 +143,11 @@ int apply_feed_entry(const struct apply *apply,
                      uint64_t ino,
                      uint32_t mode)
 {
-    Gabion__FeedRecord *record = NULL;
+    Gabion__FeedRecord *record = nullptr;
     int rc =
         is_recording(apply) ? meta_feed_add(apply->db, apply->op, &record) : 0;
 
-    if (rc != 0 || record == NULL) {
+    if (rc != 0 || record == nullptr) {
         return rc;
     }
     record->parent = old->parent;
@@ -193,7 +193,7 @@ static int describe_published(const struct apply *apply,
     const Gabion__FeedRow *row = apply->db->feed.row;
     const Gabion__FileProperties *properties = op->properties;
 
-    for (size_t i = 1; row != NULL && i <= 2 && i <= row->n_record; i++) {
+    for (size_t i = 1; row != nullptr && i <= 2 && i <= row->n_record; i++) {
         Gabion__FeedRecord *record = row->record[row->n_record - i];
 
         if (record->kind != GABION__RECORD_KIND__RECORD_ENTRY ||
@@ -204,7 +204,7 @@ static int describe_published(const struct apply *apply,
         }
         record->flags |= RECORD_IS_PUBLISHED;
         record->size = inode->size;
-        return properties != NULL &&
+        return properties != nullptr &&
                        properties->annotation.len <= ANNOTATION_RECORDED_MAX
                    ? wire_copy(&record->annotation, properties->annotation.data,
                                properties->annotation.len)
@@ -220,12 +220,12 @@ static int add_link(const struct apply *apply,
                     uint64_t lost_parent,
                     const ProtobufCBinaryData *lost_name)
 {
-    Gabion__FeedRecord *record = NULL;
+    Gabion__FeedRecord *record = nullptr;
     int rc = is_in_transaction(apply)
                  ? meta_feed_add(apply->db, apply->op, &record)
                  : 0;
 
-    if (rc != 0 || record == NULL) {
+    if (rc != 0 || record == nullptr) {
         return rc;
     }
     record->kind = GABION__RECORD_KIND__RECORD_LINK;
@@ -337,7 +337,7 @@ static int add_change(const struct apply *apply,
                       const struct meta_inode *inode,
                       sqlite3_stmt *link)
 {
-    Gabion__FeedRecord *record = NULL;
+    Gabion__FeedRecord *record = nullptr;
     int rc = meta_feed_add(apply->db, apply->op, &record);
 
     if (rc != 0) {
@@ -349,10 +349,11 @@ static int add_change(const struct apply *apply,
     record->flags = apply->db->feed.marks;
     record->size = inode->size;
     record->time_ns = time_of_change(apply->op, inode->ino);
-    record->parent = link != NULL ? meta_sql_u64(link, 0) : inode->parent;
-    return link != NULL ? wire_copy(&record->name, sqlite3_column_blob(link, 1),
-                                    (size_t)sqlite3_column_bytes(link, 1))
-                        : 0;
+    record->parent = link != nullptr ? meta_sql_u64(link, 0) : inode->parent;
+    return link != nullptr
+               ? wire_copy(&record->name, sqlite3_column_blob(link, 1),
+                           (size_t)sqlite3_column_bytes(link, 1))
+               : 0;
 }
 
 /* Whether the op truncates, allocates or clones through an open handle. */
@@ -369,7 +370,7 @@ int apply_feed_inode(const struct apply *apply, const struct meta_inode *inode)
         inode->flags & (META_INODE_COUNTED | META_INODE_IMPLIED);
     bool is_implied = S_ISDIR(inode->mode) || form != META_INODE_COUNTED;
     const size_t first = count_records(&apply->db->feed);
-    sqlite3_stmt *links = NULL;
+    sqlite3_stmt *links = nullptr;
     int rc;
 
     if (inode->ino == 0 || inode->ino != apply->db->feed.marked_ino) {
@@ -378,7 +379,7 @@ int apply_feed_inode(const struct apply *apply, const struct meta_inode *inode)
     apply->db->feed.marked_ino = 0;
     rc = opens_file(apply) ? feed_debts_open(apply, inode) : 0;
     if (rc == 0 && is_implied) {
-        rc = add_change(apply, inode, NULL);
+        rc = add_change(apply, inode, nullptr);
     }
     if (rc == 0 && !S_ISDIR(inode->mode) && (inode->nlink > 1 || !is_implied)) {
         rc = meta_sql_query(&apply->db->writer,

@@ -43,7 +43,7 @@ static int run_on_range(struct apply *apply,
 
     meta_sql_bind(statement, values,
                   (size_t)sqlite3_bind_parameter_count(statement));
-    if (ret_row == NULL) {
+    if (ret_row == nullptr) {
         return meta_sql_run(statement);
     }
     *ret_row = statement;
@@ -55,7 +55,7 @@ static int run_on_request(struct apply *apply,
                           const Gabion__LockFile *op)
 {
     return run_on_range(apply, which, op, (int64_t)op->first, (int64_t)op->last,
-                        NULL);
+                        nullptr);
 }
 
 /* Errors: -EBUSY the query finds a conflict */
@@ -81,14 +81,14 @@ static int check_no_dormant_locks(struct apply *apply,
                                   const Gabion__LockFile *op)
 {
     const Gabion__LockFile any = { .last = INT64_MAX, .type = TYPE_EXCLUSIVE };
-    const Gabion__LockFile *lock = op != NULL ? op : &any;
+    const Gabion__LockFile *lock = op != nullptr ? op : &any;
     int64_t holder;
     int rc = meta_sql_fetch(
         &apply->db->writer,
         "SELECT session FROM file_lock WHERE ino = ?1 AND (?2 OR kind = ?3)"
         " AND first <= ?5 AND last >= ?4 AND (type = 2 OR ?6 = 2)"
         " AND EXISTS (SELECT 1 FROM meta WHERE key = 'dormant:' || session)",
-        SQL_VALUES(ino, op == NULL, lock->whole, lock->first, lock->last,
+        SQL_VALUES(ino, op == nullptr, lock->whole, lock->first, lock->last,
                    lock->type),
         &holder);
 
@@ -108,7 +108,7 @@ static int check_room(struct apply *apply, uint64_t ino)
     if (rc != 0 || n < FILE_LOCKS_MAX) {
         return rc;
     }
-    rc = check_no_dormant_locks(apply, ino, NULL);
+    rc = check_no_dormant_locks(apply, ino, nullptr);
     return rc != 0 ? rc : -ENOLCK;
 }
 
@@ -126,7 +126,7 @@ static bool file_leases_cover_locks(const struct apply *apply)
 static int wake_waiters(struct apply *apply, uint64_t ino)
 {
     int rc = meta_db_integer(apply->db, META_LOCK_WAIT_ANY_READY,
-                             SQL_VALUES(ino), NULL);
+                             SQL_VALUES(ino), nullptr);
 
     if (rc == 0) {
         meta_db_notify_change(apply->db, ino);
@@ -163,10 +163,10 @@ static int insert(struct apply *apply, const Gabion__LockFile *op)
     first = sqlite3_column_int64(row, 0);
     last = sqlite3_column_int64(row, 1);
     (void)sqlite3_reset(row);
-    rc = run_on_range(apply, META_FILE_LOCK_DELETE, op, first, last, NULL);
+    rc = run_on_range(apply, META_FILE_LOCK_DELETE, op, first, last, nullptr);
     return rc != 0 ? rc
                    : run_on_range(apply, META_FILE_LOCK_INSERT, op, first, last,
-                                  NULL);
+                                  nullptr);
 }
 
 /* The session that has leased the file's locks. Errors: -ENOENT none has */
@@ -201,7 +201,7 @@ static int check_turn(struct apply *apply, const Gabion__LockFile *op)
         return rc != 0 ? rc : -EBUSY;
     }
     if (rc == 0) {
-        rc = get_lease(apply, op->ino, NULL);
+        rc = get_lease(apply, op->ino, nullptr);
     }
     if (rc == -ENOENT) {
         rc = check_conflict(apply, META_LOCK_WAIT_EARLIER, op);

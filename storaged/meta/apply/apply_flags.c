@@ -113,7 +113,7 @@ static bool may_set(const Gabion__Op *op, const struct meta_inode *inode)
  */
 static bool may_annotate(const Gabion__Op *op, const struct meta_inode *inode)
 {
-    return op->manages_retention && op->annotate->set == NULL &&
+    return op->manages_retention && op->annotate->set == nullptr &&
            (S_ISDIR(inode->mode) || op->annotate->keeps_ctime);
 }
 

@@ -12,7 +12,7 @@ static int insert_intent(struct meta_db *db, const Gabion__TxnPrepare *prepare)
     uint8_t *packed = malloc(size);
     int rc;
 
-    if (packed == NULL) {
+    if (packed == nullptr) {
         return -ENOMEM;
     }
     (void)gabion__txn_prepare__pack(prepare, packed);
@@ -32,7 +32,7 @@ static int keep_intent(struct meta_db *db, const Gabion__TxnPrepare *prepare)
     int rc;
 
     intent.step = calloc(prepare->n_step, sizeof(Gabion__TxnStep *));
-    rc = steps != NULL && intent.step != NULL ? 0 : -ENOMEM;
+    rc = steps != nullptr && intent.step != nullptr ? 0 : -ENOMEM;
     for (size_t i = 0; rc == 0 && i < prepare->n_step; i++) {
         struct meta_inode directory = { 0 };
 
@@ -71,8 +71,8 @@ static int check_keys(const struct meta_db *db,
         const Gabion__TxnStep *step = prepare->step[i];
 
         if (step->kind == TXN_STEP_NAME
-                ? meta_lock_on_name(db, step->ino, &step->name, NULL)
-                : meta_lock_on_inode(db, step->ino, NULL)) {
+                ? meta_lock_on_name(db, step->ino, &step->name, nullptr)
+                : meta_lock_on_inode(db, step->ino, nullptr)) {
             return -EINVAL;
         }
         for (size_t j = i; j-- > 0 && prepare->step[j]->op == step->op;) {
@@ -97,8 +97,8 @@ int part_prepare(struct apply *apply, const Gabion__TxnPrepare *prepare)
         const Gabion__TxnStep *step = prepare->step[i];
         bool is_name = step->kind == TXN_STEP_NAME;
 
-        rc = meta_lock_take(apply->db, step->ino, is_name ? &step->name : NULL,
-                            &id);
+        rc = meta_lock_take(apply->db, step->ino,
+                            is_name ? &step->name : nullptr, &id);
     }
     return rc;
 }
@@ -115,11 +115,11 @@ int part_get(struct meta_db *db,
     if (rc != 0) {
         return rc;
     }
-    *ret_prepare =
-        gabion__txn_prepare__unpack(NULL, (size_t)sqlite3_column_bytes(row, 0),
-                                    sqlite3_column_blob(row, 0));
+    *ret_prepare = gabion__txn_prepare__unpack(
+        nullptr, (size_t)sqlite3_column_bytes(row, 0),
+        sqlite3_column_blob(row, 0));
     (void)sqlite3_reset(row);
-    return *ret_prepare != NULL ? 0 : -EBADMSG;
+    return *ret_prepare != nullptr ? 0 : -EBADMSG;
 }
 
 int part_drop(struct meta_db *db, const struct meta_part_id *id)

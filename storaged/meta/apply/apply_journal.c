@@ -19,7 +19,7 @@ static bool has_journal(const struct apply *apply)
 static const Gabion__CommitWrites *commit_of(const Gabion__Op *op)
 {
     return op->body_case == GABION__OP__BODY_COMMIT_WRITES ? op->commit_writes
-                                                           : NULL;
+                                                           : nullptr;
 }
 
 /* The ops of an entry usually have one journal, and then share one write. */
@@ -48,7 +48,7 @@ static int report(const struct apply *apply)
 {
     Gabion__JournalMarks *marks = malloc(sizeof *marks);
 
-    if (marks == NULL) {
+    if (marks == nullptr) {
         return -ENOMEM;
     }
     gabion__journal_marks__init(marks);
@@ -131,7 +131,7 @@ int apply_journal_check(struct apply *apply)
         return 0;
     }
     assert(apply->journal->id == apply->op->journal);
-    if (commit == NULL) {
+    if (commit == nullptr) {
         return is_query(apply->op) ? answer_query(apply) : check_op(apply);
     }
     for (size_t i = 0; rc == 0 && i < commit->n_file; i++) {
@@ -169,7 +169,7 @@ int apply_journal_mark(struct apply *apply)
     if (!has_journal(apply) || is_query(op)) {
         return 0;
     }
-    if (commit == NULL && op->change != 0) {
+    if (commit == nullptr && op->change != 0) {
         assert(!op->is_late || op->change > journal->last_op); /* H8 */
         journal->last_op = MAX(journal->last_op, op->change);
     }
@@ -179,7 +179,8 @@ int apply_journal_mark(struct apply *apply)
     journal->is_changed = true;
     note_change(journal, MAX(op->change, op->settled));
     rc = mark_file(apply, op->ended_ino, op->ended_change);
-    for (size_t i = 0; rc == 0 && commit != NULL && i < commit->n_file; i++) {
+    for (size_t i = 0; rc == 0 && commit != nullptr && i < commit->n_file;
+         i++) {
         const Gabion__FileWrite *file = commit->file[i];
 
         /* A mount checks with an empty commit whether its data still applies.

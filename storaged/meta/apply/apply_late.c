@@ -187,7 +187,7 @@ bool apply_is_set_outdated(const struct apply *apply,
                            const Gabion__FileWrite *file,
                            const struct meta_inode *inode)
 {
-    return file->is_late && file->set != NULL && apply->op->writer != 0 &&
+    return file->is_late && file->set != nullptr && apply->op->writer != 0 &&
            is_changed(apply, &inode->last_set, file->known_attr_version);
 }
 

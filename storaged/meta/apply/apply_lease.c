@@ -62,7 +62,7 @@ static int check_directory(const struct apply *apply,
         return meta_inode_is_directory(inode) ? -ENOENT : -ENOTDIR;
     }
     rc = check_free(apply, op, inode);
-    if (rc == 0 && meta_lock_below(apply->db, op->ino, NULL)) {
+    if (rc == 0 && meta_lock_below(apply->db, op->ino, nullptr)) {
         rc = -EINPROGRESS; /* a transaction changes a name in it */
     }
     return rc;
@@ -105,7 +105,7 @@ int apply_take_lease(struct apply *apply, const Gabion__TakeLease *op)
     if (rc != 0) {
         return rc;
     }
-    if (op->bytes != NULL) {
+    if (op->bytes != nullptr) {
         rc = apply_take_range(apply, op, &inode);
         return rc != 0 ? rc : apply_add_attr(apply, &inode);
     }

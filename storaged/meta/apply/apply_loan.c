@@ -152,10 +152,10 @@ int apply_check_group(const struct apply *apply)
 
         if (!op->continues_group || op->session != apply->op->session) {
             rc = -ERR_MUST_COPY;
-        } else if (validate_op(op, NULL) != 0) {
+        } else if (validate_op(op, nullptr) != 0) {
             rc = -EINVAL;
         } else if (op->body_case == GABION__OP__BODY_CLONE &&
-                   op->clone->borrowed != NULL) {
+                   op->clone->borrowed != nullptr) {
             rc = check_loans(apply, op->clone->borrowed);
         }
     }
@@ -206,6 +206,6 @@ static int clone_borrowed(struct apply *apply, const Gabion__Clone *op)
 
 int apply_clone(struct apply *apply, const Gabion__Clone *op)
 {
-    return op->borrowed != NULL ? clone_borrowed(apply, op)
-                                : apply_clone_local(apply, op);
+    return op->borrowed != nullptr ? clone_borrowed(apply, op)
+                                   : apply_clone_local(apply, op);
 }

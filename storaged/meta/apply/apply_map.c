@@ -16,11 +16,11 @@ static int get_map(struct meta_db *db, Gabion__ClusterMap **ret_map)
     if (rc != 0) {
         return rc;
     }
-    *ret_map =
-        gabion__cluster_map__unpack(NULL, (size_t)sqlite3_column_bytes(row, 1),
-                                    sqlite3_column_blob(row, 1));
+    *ret_map = gabion__cluster_map__unpack(nullptr,
+                                           (size_t)sqlite3_column_bytes(row, 1),
+                                           sqlite3_column_blob(row, 1));
     (void)sqlite3_reset(row);
-    return *ret_map != NULL ? 0 : -EBADMSG;
+    return *ret_map != nullptr ? 0 : -EBADMSG;
 }
 
 /* Whether `next` may follow: shards keep their identity, and are only added
@@ -35,9 +35,9 @@ static int check_successor(const Gabion__ClusterMap *map,
         next->feature_level < map->feature_level) {
         return -EINVAL;
     }
-    if (next->slots == NULL
-            ? map->slots != NULL || next->n_shard != map->n_shard
-            : map->slots != NULL &&
+    if (next->slots == nullptr
+            ? map->slots != nullptr || next->n_shard != map->n_shard
+            : map->slots != nullptr &&
                   next->slots->version < map->slots->version) {
         return -EINVAL;
     }
@@ -66,15 +66,15 @@ static int put_map(struct meta_db *db, const Gabion__SetMap *op)
 int apply_set_map(struct apply *apply, const Gabion__SetMap *op)
 {
     struct meta_db *db = apply->db;
-    Gabion__ClusterMap *map = NULL;
+    Gabion__ClusterMap *map = nullptr;
     Gabion__ClusterMap *next;
     int rc;
 
     if (db->id.shard != 0) {
         return -EINVAL;
     }
-    next = gabion__cluster_map__unpack(NULL, op->map.len, op->map.data);
-    rc = next != NULL ? get_map(db, &map) : -ENOMEM; /* it was valid */
+    next = gabion__cluster_map__unpack(nullptr, op->map.len, op->map.data);
+    rc = next != nullptr ? get_map(db, &map) : -ENOMEM; /* it was valid */
     if (rc == 0) {
         rc = check_successor(map, next);
     } else if (rc == -ENOENT) {
@@ -83,8 +83,8 @@ int apply_set_map(struct apply *apply, const Gabion__SetMap *op)
     if (rc == 0) {
         rc = put_map(db, op);
     }
-    gabion__cluster_map__free_unpacked(map, NULL);
-    gabion__cluster_map__free_unpacked(next, NULL);
+    gabion__cluster_map__free_unpacked(map, nullptr);
+    gabion__cluster_map__free_unpacked(next, nullptr);
     return rc;
 }
 
@@ -105,7 +105,7 @@ static bool suits_release_01(const Gabion__SlotTable *table, size_t n_shards)
             n_ranges++;
         }
     }
-    return n_ranges == n_shards && n_shards <= 64 && table->move == NULL &&
+    return n_ranges == n_shards && n_shards <= 64 && table->move == nullptr &&
            memcmp(shards, table->target.data, METADATA_SLOTS) == 0;
 }
 
@@ -117,9 +117,9 @@ int apply_check_replayed_mount(struct apply *apply)
     if (rc != 0) {
         return rc == -ENOENT ? 0 : rc;
     }
-    rc = map->slots == NULL || suits_release_01(map->slots, map->n_shard)
+    rc = map->slots == nullptr || suits_release_01(map->slots, map->n_shard)
              ? 0
              : -EPROTONOSUPPORT;
-    gabion__cluster_map__free_unpacked(map, NULL);
+    gabion__cluster_map__free_unpacked(map, nullptr);
     return rc;
 }

@@ -81,7 +81,7 @@ int apply_settle_files(struct apply *apply, const Gabion__SettleFiles *op)
  * At earlier levels no copy runs while slots move. */
 static bool is_fixed(struct meta_db *db, uint64_t ino)
 {
-    return meta_lock_on_inode(db, ino, NULL) ||
+    return meta_lock_on_inode(db, ino, nullptr) ||
            (meta_db_feature_level(db) >= FEATURE_LEVEL_DORMANCY &&
             !meta_db_owns(db, ino));
 }
@@ -151,10 +151,10 @@ static bool is_copied(const struct meta_extent *extent,
                       const Gabion__MovedPiece *piece,
                       const struct object_id *old)
 {
-    if (old == NULL) {
-        return extent->data != NULL;
+    if (old == nullptr) {
+        return extent->data != nullptr;
     }
-    return extent->data == NULL &&
+    return extent->data == nullptr &&
            object_id_compare(&extent->object, old) == 0 &&
            extent->object_offset - extent->offset ==
                piece->old_offset - piece->offset;
@@ -273,7 +273,7 @@ static int move_inline(struct move *move,
         move->noted_end = 0;
     }
     if (rc == 0) {
-        rc = move_piece(move, &piece, NULL, copy->object_offset);
+        rc = move_piece(move, &piece, nullptr, copy->object_offset);
     }
     return rc != 0 || inode->allocated == copy->length
                ? rc

@@ -62,7 +62,7 @@ static int get_entry(struct apply *apply,
                      struct meta_dentry *ret_dentry)
 {
     assert(meta_inode_is_directory(directory) && directory->nlink > 0);
-    if (meta_lock_on_name(apply->db, directory->ino, name, NULL)) {
+    if (meta_lock_on_name(apply->db, directory->ino, name, nullptr)) {
         return -EINPROGRESS;
     }
     return name_edit_get_entry(apply, directory->ino, name, ret_dentry);
@@ -240,7 +240,7 @@ static int create_new(struct apply *apply,
     if (rc == 0 && S_ISLNK(inode.mode)) {
         rc = insert_symlink(apply->db, op);
     }
-    if (rc == 0 && op->presets != NULL && op->presets->annotation.len > 0) {
+    if (rc == 0 && op->presets != nullptr && op->presets->annotation.len > 0) {
         rc = meta_extra_annotate(apply->db, &inode, &op->presets->annotation);
     }
     return rc != 0 ? rc : add_entry(apply, parent, unused, &inode);
@@ -357,7 +357,7 @@ static int check_unlink(const struct apply *apply,
     int rc = -(int)name_edit_type_error(expects_directory, victim->mode);
 
     /* Otherwise a transaction might be about to fill an empty directory. */
-    assert(!meta_lock_below(apply->db, victim->ino, NULL));
+    assert(!meta_lock_below(apply->db, victim->ino, nullptr));
     return rc != 0 ? rc : name_edit_check_unlink(apply, victim, 0);
 }
 

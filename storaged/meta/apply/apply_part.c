@@ -70,7 +70,7 @@ static struct work_inode *find(struct work *work, uint64_t ino)
             return &work->inodes[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Each step adds at most one inode. */
@@ -89,7 +89,7 @@ static int get(struct work *work, uint64_t ino, struct work_inode **ret_inode)
     int rc;
 
     *ret_inode = find(work, ino);
-    if (*ret_inode != NULL) {
+    if (*ret_inode != nullptr) {
         return 0;
     }
     if (apply->is_trial && meta_lock_on_inode(apply->db, ino, &work->id)) {
@@ -235,7 +235,7 @@ static int do_insert(struct work *work, const Gabion__TxnStep *step)
     inode->is_changed = true;
     return meta_inode_is_directory(&inode->inode)
                ? parents_add(work->apply->db, &inode->inode,
-                             inode->inode.parent, NULL)
+                             inode->inode.parent, nullptr)
                : 0;
 }
 
@@ -248,13 +248,13 @@ static int enter_directory(struct work *work,
                            uint64_t to)
 {
     const struct work_inode *known = find(work, to);
-    uint32_t policy = known != NULL ? known->inode.policy : 0;
+    uint32_t policy = known != nullptr ? known->inode.policy : 0;
     int rc = 0;
 
     if (from == to) {
         return 0;
     }
-    if (known == NULL) {
+    if (known == nullptr) {
         rc = apply_encryption_find(work->apply, step, to, &policy);
     }
     if (rc == 0 && from != 0 && work->apply->is_trial) {
@@ -316,7 +316,7 @@ static int check_drop(struct apply *apply,
     int rc = 0;
 
     assert(apply->is_trial && inode->inode.nlink > 0);
-    if (step->condition != NULL) {
+    if (step->condition != nullptr) {
         rc = apply_check_condition(apply, &inode->inode, step->condition);
     }
     if (rc == 0) {
@@ -384,8 +384,8 @@ static int add_new_file(struct work *work,
     const struct work_inode *parent = find(work, op->parent);
     uint32_t policy = op->properties->policy;
 
-    assert(find(work, op->ino) == NULL);
-    if (parent == NULL || work->id.part != 0 ||
+    assert(find(work, op->ino) == nullptr);
+    if (parent == nullptr || work->id.part != 0 ||
         work->id.coordinator != work->apply->db->id.shard) {
         return -EINVAL;
     }
@@ -477,7 +477,7 @@ static int do_step(struct work *work, const Gabion__TxnStep *step)
     struct work_inode *inode = find(work, step->ino);
     /* Only a rename within a directory changes two of its names. */
     bool may_enter =
-        step->kind == TXN_STEP_NAME && (inode == NULL || !inode->is_changed);
+        step->kind == TXN_STEP_NAME && (inode == nullptr || !inode->is_changed);
     int rc = step->mismatch != 0 && step->kind != TXN_STEP_NAME
                  ? check_type(work, step)
                  : 0;
@@ -485,11 +485,11 @@ static int do_step(struct work *work, const Gabion__TxnStep *step)
     if (rc == 0) {
         rc = do_kind(work, step);
     }
-    inode = rc == 0 && work->apply->is_trial ? find(work, step->ino) : NULL;
-    if (inode != NULL && apply_seal_bars_step(&inode->inode, step)) {
+    inode = rc == 0 && work->apply->is_trial ? find(work, step->ino) : nullptr;
+    if (inode != nullptr && apply_seal_bars_step(&inode->inode, step)) {
         return -EROFS;
     }
-    if (inode != NULL && may_enter) {
+    if (inode != nullptr && may_enter) {
         return apply_encryption_check_step(work->apply, step,
                                            inode->inode.policy);
     }
@@ -506,9 +506,10 @@ static int do_recorded_step(struct work *work, const Gabion__TxnStep *step)
 
     apply_feed_begin_step(work->apply, &work->id, step);
     rc = do_step(work, step);
-    inode = rc == 0 && !work->apply->is_trial ? find(work, step->ino) : NULL;
-    return inode != NULL ? apply_feed_end_step(work->apply, step, &inode->inode)
-                         : rc;
+    inode = rc == 0 && !work->apply->is_trial ? find(work, step->ino) : nullptr;
+    return inode != nullptr
+               ? apply_feed_end_step(work->apply, step, &inode->inode)
+               : rc;
 }
 
 /* ------------------------------------------------------------------ parts */
@@ -530,9 +531,9 @@ static void answer(struct work *work,
     for (size_t i = first; i < end; i++) {
         const Gabion__TxnStep *step = work->prepare->step[i];
         const struct work_inode *inode =
-            step->place != 0 ? find(work, step->ino) : NULL;
+            step->place != 0 ? find(work, step->ino) : nullptr;
 
-        if (step->place > TXN_RESULTS_MAX || inode == NULL) {
+        if (step->place > TXN_RESULTS_MAX || inode == nullptr) {
             continue;
         }
         ret_answers->is_set[step->place] = true;
@@ -548,7 +549,7 @@ static int write_inserted(struct apply *apply, struct work_inode *work)
     struct apply_acl acl = {
         .bytes = inserted->default_acl.data,
         .access =
-            inserted->access_acl.len > 0 ? inserted->access_acl.data : NULL,
+            inserted->access_acl.len > 0 ? inserted->access_acl.data : nullptr,
         .size = inserted->access_acl.len > 0 ? inserted->access_acl.len
                                              : inserted->default_acl.len,
         .store_default = inserted->default_acl.len > 0,
@@ -568,7 +569,7 @@ static int write_inode(struct apply *apply, struct work_inode *work)
     if (!work->is_changed) {
         return 0;
     }
-    if (work->inserted != NULL) {
+    if (work->inserted != nullptr) {
         return write_inserted(apply, work);
     }
     return work->is_dropped ? name_edit_put_unlinked(apply, &work->inode)
@@ -631,7 +632,7 @@ static int go_through(struct apply *apply,
     int64_t n_changes = sqlite3_total_changes64(apply->db->writer.handle);
     Gabion__Op header = GABION__OP__INIT;
     size_t first = 0;
-    int rc = work.inodes != NULL ? 0 : -ENOMEM;
+    int rc = work.inodes != nullptr ? 0 : -ENOMEM;
 
     assert(!apply->is_trial);
     memset(ret_answers, 0, sizeof *ret_answers);
@@ -735,7 +736,7 @@ int part_add_attrs(struct apply *apply,
     assert(result->n_attr == 0 && result->n_place == 0);
     if (with_places) {
         result->place = calloc(TXN_RESULTS_MAX, sizeof result->place[0]);
-        if (result->place == NULL) {
+        if (result->place == nullptr) {
             return -ENOMEM;
         }
     }
@@ -745,7 +746,7 @@ int part_add_attrs(struct apply *apply,
         if (!answers->is_set[place]) {
             continue;
         }
-        rc = apply_add_attr(apply, inode->ino != 0 ? inode : NULL);
+        rc = apply_add_attr(apply, inode->ino != 0 ? inode : nullptr);
         if (rc == 0 && with_places) {
             result->place[result->n_place++] = place;
         }

@@ -63,7 +63,7 @@ int apply_check_write_leases(struct apply *apply,
     int rc;
 
     if (inode->lease != META_LEASE_RANGES) {
-        return meta_lock_below(apply->db, inode->ino, NULL)
+        return meta_lock_below(apply->db, inode->ino, nullptr)
                    ? -EINPROGRESS
                    : apply_check_lease(apply, inode);
     }

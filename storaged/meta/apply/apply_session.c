@@ -102,14 +102,14 @@ static int check_session(struct meta_db *db, uint64_t id)
     if (id >= OBJECT_SESSION_MAX) {
         return -EINVAL;
     }
-    if (meta_db_session(db, id) != NULL) {
+    if (meta_db_session(db, id) != nullptr) {
         return -EEXIST;
     }
     if (id < db->counters.gone_below) {
         return -ESTALE;
     }
     rc = meta_db_integer(db, META_GONE_GET,
-                         SQL_VALUES(id, gone_key(client, id)), NULL);
+                         SQL_VALUES(id, gone_key(client, id)), nullptr);
     if (rc == 0) {
         return -ESTALE;
     }
@@ -135,7 +135,7 @@ static int add_session(struct apply *apply, uint64_t id, const char *host)
     if (rc != 0) {
         return rc;
     }
-    if (meta_db_session_add(db, id) == NULL) {
+    if (meta_db_session_add(db, id) == nullptr) {
         return -ENOMEM;
     }
     if (id >= db->counters.next_session) {
@@ -172,7 +172,7 @@ static int add_session_once(struct apply *apply,
 /* The feed of changes names the host. */
 static int set_host(struct meta_db *db, uint64_t id, const char *host)
 {
-    sqlite3_stmt *update = NULL;
+    sqlite3_stmt *update = nullptr;
     int rc;
 
     if (meta_db_feature_level(db) < FEATURE_LEVEL_COHERENCE) {
@@ -197,7 +197,7 @@ int apply_open_session(struct apply *apply, const Gabion__OpenSession *op)
             ? apply->op->session
             : session_number_from(db->counters.next_session, op->client);
     const struct meta_session *session = meta_db_session(db, id);
-    int rc = session != NULL && session->highest == 0
+    int rc = session != nullptr && session->highest == 0
                  ? set_host(db, id, op->host)
                  : add_session_once(apply, id, op);
 
@@ -318,7 +318,7 @@ int apply_close_session(struct apply *apply, const Gabion__CloseSession *op)
     struct meta_session *session = meta_db_session(db, apply->op->session);
     int rc;
 
-    if (session == NULL) {
+    if (session == nullptr) {
         return -ESTALE;
     }
     if (op->dormancy != GABION__DORMANCY__DORMANCY_UNCHANGED) {
@@ -451,8 +451,9 @@ int apply_release(struct apply *apply, struct meta_inode *inode)
     if (is_closed(apply)) {
         /* -ENOENT: no expired session is in its grace period. */
         rc = rare_rows_check(&db->rare, RARE_EXPIRED_SESSION);
-        rc =
-            rc != 0 ? rc : meta_db_integer(db, META_EXPIRED_ANY, NULL, 0, NULL);
+        rc = rc != 0
+                 ? rc
+                 : meta_db_integer(db, META_EXPIRED_ANY, nullptr, 0, nullptr);
     }
     if (rc == -ENOENT) {
         rc = apply_free_inode(apply, &freed, &budget, &done);
@@ -553,7 +554,7 @@ int apply_change_history(struct apply *apply, const Gabion__ChangeHistory *op)
 {
     struct meta_db *db = apply->db;
     const struct history_pruner pruner = { serves, release, db };
-    int rc = validate_op(apply->op, NULL) == 0
+    int rc = validate_op(apply->op, nullptr) == 0
                  ? history_list_change(&db->history, op, &pruner)
                  : -EINVAL;
 

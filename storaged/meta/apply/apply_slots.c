@@ -59,7 +59,7 @@ struct step {
 
 static uint64_t latest_number(const struct step *step)
 {
-    return step->state->move != NULL ? step->state->move->number : 0;
+    return step->state->move != nullptr ? step->state->move->number : 0;
 }
 
 /* Whether the shard is in this phase of the op's move. */
@@ -131,7 +131,7 @@ static int begin(const struct step *step)
     }
     return rc != 0 ? rc
                    : enter(step, GABION__SLOT_PHASE__SLOTS_COPYING,
-                           META_SLOT_SERVED, NULL);
+                           META_SLOT_SERVED, nullptr);
 }
 
 static int drain(const struct step *step)
@@ -140,14 +140,14 @@ static int drain(const struct step *step)
         return -EAGAIN;
     }
     return enter(step, GABION__SLOT_PHASE__SLOTS_DRAINING, META_SLOT_SERVED,
-                 NULL);
+                 nullptr);
 }
 
 /* The slots' orphans are the target's business from now on. */
 static int forget_orphans(const struct step *step)
 {
     return slot_tables_run(&step->apply->db->writer, "DELETE FROM orphan WHERE",
-                           &step->slots, "", NULL);
+                           &step->slots, "", nullptr);
 }
 
 /* Errors: -EINPROGRESS */
@@ -182,7 +182,7 @@ static int freeze(const struct step *step)
     }
     return rc != 0 ? rc
                    : enter(step, GABION__SLOT_PHASE__SLOTS_FROZEN,
-                           META_SLOT_FROZEN, NULL);
+                           META_SLOT_FROZEN, nullptr);
 }
 
 static int release(const struct step *step)
@@ -196,7 +196,7 @@ static int release(const struct step *step)
     }
     return rc != 0 ? rc
                    : enter(step, GABION__SLOT_PHASE__SLOTS_PURGING,
-                           META_SLOT_AWAY, NULL);
+                           META_SLOT_AWAY, nullptr);
 }
 
 static int purge(const struct step *step)
@@ -215,7 +215,7 @@ static int purge(const struct step *step)
     }
     return rc != 0 || !is_done ? rc
                                : enter(step, GABION__SLOT_PHASE__SLOTS_IDLE,
-                                       META_SLOT_AWAY, NULL);
+                                       META_SLOT_AWAY, nullptr);
 }
 
 /* ----------------------------------------------------------------- target */
@@ -237,7 +237,7 @@ static int adopt_sessions(struct apply *apply, const Gabion__SlotChunk *last)
         rc = apply_adopt_session(apply, last->session[i]);
     }
     for (size_t i = 0; rc == 0 && i < last->n_expired; i++) {
-        if (meta_db_session(db, last->expired[i]) == NULL) {
+        if (meta_db_session(db, last->expired[i]) == nullptr) {
             rc = meta_db_run(
                 db, META_EXPIRED_INSERT,
                 SQL_VALUES(last->expired[i],
@@ -266,7 +266,7 @@ static void raise_counters(struct meta_counters *counters,
 static int adopt_history(struct meta_db *db, const Gabion__SlotChunk *last)
 {
     bool is_empty =
-        memchr(db->slots.states, META_SLOT_SERVED, METADATA_SLOTS) == NULL;
+        memchr(db->slots.states, META_SLOT_SERVED, METADATA_SLOTS) == nullptr;
     int rc = history_list_merge(&db->history, last, is_empty);
 
     return rc != 0 ? rc : meta_schema_date(db);
@@ -279,7 +279,7 @@ static int import_chunk(const struct step *step)
     bool has_history = chunk->is_last && chunk->epoch > 0;
     uint32_t level = meta_db_feature_level(step->apply->db);
     int rc = (has_history && level < FEATURE_LEVEL_HISTORY) ||
-                     (chunk->feed != NULL && level < FEATURE_LEVEL_COHERENCE)
+                     (chunk->feed != nullptr && level < FEATURE_LEVEL_COHERENCE)
                  ? -EAGAIN
                  : slot_rows_import(step->apply->db, &step->slots, chunk);
 
@@ -314,13 +314,13 @@ static int copy_cursor(const Gabion__SlotCursor *cursor,
 {
     uint8_t *packed = malloc(gabion__slot_cursor__get_packed_size(cursor) + 1);
 
-    if (packed == NULL) {
+    if (packed == nullptr) {
         return -ENOMEM;
     }
     *ret_copy = gabion__slot_cursor__unpack(
-        NULL, gabion__slot_cursor__pack(cursor, packed), packed);
+        nullptr, gabion__slot_cursor__pack(cursor, packed), packed);
     free(packed);
-    return *ret_copy != NULL ? 0 : -ENOMEM;
+    return *ret_copy != nullptr ? 0 : -ENOMEM;
 }
 
 static int import(const struct step *step)
@@ -328,7 +328,7 @@ static int import(const struct step *step)
     const Gabion__SlotChunk *chunk = step->op->chunk;
     Gabion__SlotCursor start = GABION__SLOT_CURSOR__INIT;
     const Gabion__SlotCursor *cursor =
-        step->state->cursor != NULL ? step->state->cursor : &start;
+        step->state->cursor != nullptr ? step->state->cursor : &start;
     int rc = 0;
 
     if (has_taken_over(step)) {
@@ -338,10 +338,11 @@ static int import(const struct step *step)
         rc = check_join(step, false);
         if (rc == 0) {
             rc = enter(step, GABION__SLOT_PHASE__SLOTS_IMPORTING,
-                       META_SLOT_AWAY, NULL);
+                       META_SLOT_AWAY, nullptr);
         }
     } else if (is_in(step, GABION__SLOT_PHASE__SLOTS_IMPORTING) &&
-               chunk != NULL && chunk->next->n_chunks == cursor->n_chunks + 1) {
+               chunk != nullptr &&
+               chunk->next->n_chunks == cursor->n_chunks + 1) {
         rc = import_chunk(step);
         cursor = chunk->next;
     }
@@ -366,7 +367,7 @@ static int activate(const struct step *step)
     }
     return rc != 0 ? rc
                    : enter(step, GABION__SLOT_PHASE__SLOTS_IDLE,
-                           META_SLOT_SERVED, NULL);
+                           META_SLOT_SERVED, nullptr);
 }
 
 int apply_move_slots(struct apply *apply, const Gabion__MoveSlots *op)
@@ -380,10 +381,10 @@ int apply_move_slots(struct apply *apply, const Gabion__MoveSlots *op)
         [GABION__SLOT_ACTION__SLOTS_IMPORT] = import,
         [GABION__SLOT_ACTION__SLOTS_ACTIVATE] = activate,
     };
-    Gabion__SlotState *state = NULL;
+    Gabion__SlotState *state = nullptr;
     int rc;
 
-    if (validate_move_slots(op, NULL) != 0 ||
+    if (validate_move_slots(op, nullptr) != 0 ||
         apply->db->id.shard != (op->action < GABION__SLOT_ACTION__SLOTS_IMPORT
                                     ? op->move->from
                                     : op->move->to)) {
@@ -393,7 +394,7 @@ int apply_move_slots(struct apply *apply, const Gabion__MoveSlots *op)
     if (rc == 0) {
         rc = actions[op->action](
             &(struct step){ apply, op, state, meta_slots_of(op->move) });
-        gabion__slot_state__free_unpacked(state, NULL);
+        gabion__slot_state__free_unpacked(state, nullptr);
     }
     return rc;
 }
@@ -402,7 +403,7 @@ int apply_move_slots(struct apply *apply, const Gabion__MoveSlots *op)
 int apply_migrate(struct apply *apply, const Gabion__Migrate *op)
 {
     struct meta_db *db = apply->db;
-    Gabion__SlotState *state = NULL;
+    Gabion__SlotState *state = nullptr;
     int rc = usage_shares_prepare_level(db, op->feature_level);
 
     if (rc == 0) {
@@ -418,7 +419,7 @@ int apply_migrate(struct apply *apply, const Gabion__Migrate *op)
         struct slot_set slots = meta_slots_of(state->move);
 
         rc = slot_tables_log_changes(&db->writer, &slots);
-        gabion__slot_state__free_unpacked(state, NULL);
+        gabion__slot_state__free_unpacked(state, nullptr);
     }
     return rc;
 }

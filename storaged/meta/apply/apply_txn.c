@@ -55,7 +55,7 @@ static int work_out(struct apply *apply, const Gabion__Create *op)
     struct apply_acl acl;
     int rc;
 
-    if (message == NULL) {
+    if (message == nullptr) {
         return -ENOMEM;
     }
     gabion__txn_inode__init(message);
@@ -70,14 +70,14 @@ static int work_out(struct apply *apply, const Gabion__Create *op)
         return rc;
     }
     message->attr = meta_inode_attr(&inode);
-    rc = message->attr != NULL ? 0 : -ENOMEM;
+    rc = message->attr != nullptr ? 0 : -ENOMEM;
     if (rc == 0) {
         rc = wire_copy(&message->access_acl, acl.access, acl.size);
     }
     if (rc == 0 && acl.store_default) {
         rc = wire_copy(&message->default_acl, acl.bytes, acl.size);
     }
-    if (rc == 0 && op->presets != NULL) {
+    if (rc == 0 && op->presets != nullptr) {
         rc = wire_copy(&message->annotation, op->presets->annotation.data,
                        op->presets->annotation.len);
     }
@@ -107,7 +107,7 @@ static int insert_txn(struct apply *apply, const Gabion__TxnBegin *op)
     Gabion__TxnBegin parts = GABION__TXN_BEGIN__INIT;
     struct meta_txn *txn = meta_db_txn_add(db, db->counters.next_txn);
 
-    if (txn == NULL) {
+    if (txn == nullptr) {
         return -ENOMEM;
     }
     db->counters.next_txn++;
@@ -123,7 +123,8 @@ static int insert_txn(struct apply *apply, const Gabion__TxnBegin *op)
 
 static bool is_blank(const struct meta_txn *txn)
 {
-    return txn != NULL && txn->state == META_TXN_PREPARING && txn->session == 0;
+    return txn != nullptr && txn->state == META_TXN_PREPARING &&
+           txn->session == 0;
 }
 
 static int begin(struct apply *apply, const Gabion__TxnBegin *op)
@@ -133,7 +134,7 @@ static int begin(struct apply *apply, const Gabion__TxnBegin *op)
         part_of_op(apply, apply->db->counters.next_txn, op->step, op->n_step);
     int rc = part_check(apply, &prepare, &answers);
 
-    if (rc == 0 && op->create != NULL) {
+    if (rc == 0 && op->create != nullptr) {
         rc = work_out(apply, op->create);
     }
     if (rc == 0) {
@@ -158,9 +159,9 @@ int apply_txn_begin(struct apply *apply, const Gabion__TxnBegin *op)
     rc = op->is_blank ? insert_txn(apply, op) : begin(apply, op);
     if (rc == 0) {
         apply->result->txn = number;
-    } else if (apply->result->inode != NULL) {
-        gabion__txn_inode__free_unpacked(apply->result->inode, NULL);
-        apply->result->inode = NULL;
+    } else if (apply->result->inode != nullptr) {
+        gabion__txn_inode__free_unpacked(apply->result->inode, nullptr);
+        apply->result->inode = nullptr;
     }
     return rc;
 }
@@ -200,7 +201,7 @@ static int check_in_time(struct meta_db *db, const struct meta_part_id *id)
 
     if (id->coordinator == db->id.shard) {
         txn = meta_db_txn(db, id->number);
-        return txn != NULL && txn->state == META_TXN_PREPARING ? 0 : -ESTALE;
+        return txn != nullptr && txn->state == META_TXN_PREPARING ? 0 : -ESTALE;
     }
     rc = get_mark(db, id->coordinator, &mark);
     if (rc != 0 || id->number < mark) {
@@ -208,7 +209,7 @@ static int check_in_time(struct meta_db *db, const struct meta_part_id *id)
     }
     rc = meta_db_integer(db, META_TOMBSTONE_GET,
                          SQL_VALUES(id->coordinator, id->number, id->part),
-                         NULL);
+                         nullptr);
     if (rc == 0) {
         return -ESTALE;
     }
@@ -218,7 +219,7 @@ static int check_in_time(struct meta_db *db, const struct meta_part_id *id)
 int apply_txn_prepare(struct apply *apply, const Gabion__TxnPrepare *op)
 {
     struct meta_part_id id = part_id(op);
-    Gabion__TxnPrepare *intent = NULL;
+    Gabion__TxnPrepare *intent = nullptr;
     Gabion__TxnPrepare prefix = *op;
     struct part_attrs answers;
     int rc = check_in_time(apply->db, &id);
@@ -230,7 +231,7 @@ int apply_txn_prepare(struct apply *apply, const Gabion__TxnPrepare *op)
     if (rc == 0) { /* a duplicate */
         rc = part_check(apply, intent, &answers);
         prefix.n_step = intent->n_step;
-        gabion__txn_prepare__free_unpacked(intent, NULL);
+        gabion__txn_prepare__free_unpacked(intent, nullptr);
     } else if (rc == -ENOENT) {
         rc = part_check_prefix(apply, &prefix, &answers);
         if (rc == 0) {
@@ -270,10 +271,10 @@ static int get_parts(struct meta_db *db,
         return rc == -ENOENT ? -EBADMSG : rc;
     }
     *ret_parts =
-        gabion__txn_begin__unpack(NULL, (size_t)sqlite3_column_bytes(row, 0),
+        gabion__txn_begin__unpack(nullptr, (size_t)sqlite3_column_bytes(row, 0),
                                   sqlite3_column_blob(row, 0));
     (void)sqlite3_reset(row);
-    return *ret_parts != NULL ? 0 : -EBADMSG;
+    return *ret_parts != nullptr ? 0 : -EBADMSG;
 }
 
 /* Execute or discard a part. `n_ops`: as in TxnFinish. Errors: -ENOENT it has
@@ -284,7 +285,7 @@ static int end_part(struct apply *apply,
                     uint32_t n_ops,
                     struct part_attrs *ret_answers)
 {
-    Gabion__TxnPrepare *intent = NULL;
+    Gabion__TxnPrepare *intent = nullptr;
     int rc = part_get(apply->db, id, &intent);
 
     if (rc != 0) {
@@ -296,7 +297,7 @@ static int end_part(struct apply *apply,
         prefix.n_step = part_count_steps(intent, n_ops);
         rc = part_execute(apply, &prefix, ret_answers);
     }
-    gabion__txn_prepare__free_unpacked(intent, NULL);
+    gabion__txn_prepare__free_unpacked(intent, nullptr);
     return rc != 0 ? rc : part_drop(apply->db, id);
 }
 
@@ -349,13 +350,13 @@ static int check_prepared(struct apply *apply,
 
     for (uint32_t i = 0; rc == 0 && i < parts->n_shard; i++) {
         struct meta_part_id id = { db->id.shard, i, number };
-        Gabion__TxnPrepare *intent = NULL;
+        Gabion__TxnPrepare *intent = nullptr;
 
         if (parts->shard[i] == db->id.shard) {
             rc = part_get(db, &id, &intent);
             if (rc == 0) {
                 rc = part_check_again(apply, intent);
-                gabion__txn_prepare__free_unpacked(intent, NULL);
+                gabion__txn_prepare__free_unpacked(intent, nullptr);
             }
         }
     }
@@ -458,10 +459,10 @@ static int commit(struct apply *apply,
 int apply_txn_commit(struct apply *apply, const Gabion__TxnCommit *op)
 {
     struct meta_txn *txn = meta_db_txn(apply->db, op->number);
-    Gabion__TxnBegin *parts = NULL;
+    Gabion__TxnBegin *parts = nullptr;
     int rc;
 
-    if (txn == NULL || txn->state != META_TXN_PREPARING) {
+    if (txn == nullptr || txn->state != META_TXN_PREPARING) {
         return -ESTALE;
     }
     if (is_blank(txn) || op->n_shard > 0) {
@@ -475,7 +476,7 @@ int apply_txn_commit(struct apply *apply, const Gabion__TxnCommit *op)
     if (rc == 0) {
         rc = commit(apply, op, parts, txn);
     }
-    gabion__txn_begin__free_unpacked(parts, NULL);
+    gabion__txn_begin__free_unpacked(parts, nullptr);
     return rc;
 }
 
@@ -483,19 +484,19 @@ int apply_txn_abort(struct apply *apply, const Gabion__TxnAbort *op)
 {
     struct meta_txn *txn = meta_db_txn(apply->db, op->number);
     struct part_attrs none;
-    Gabion__TxnBegin *parts = NULL;
+    Gabion__TxnBegin *parts = nullptr;
     Gabion__OpResult result = GABION__OP_RESULT__INIT;
     int rc;
 
-    if (txn == NULL || txn->state != META_TXN_PREPARING) {
-        return txn == NULL                        ? -ESTALE
+    if (txn == nullptr || txn->state != META_TXN_PREPARING) {
+        return txn == nullptr                     ? -ESTALE
                : txn->state == META_TXN_COMMITTED ? -EBUSY
                                                   : 0;
     }
     rc = get_parts(apply->db, op->number, &parts);
     if (rc == 0) {
         rc = end_own_parts(apply, parts, op->number, false, &none);
-        gabion__txn_begin__free_unpacked(parts, NULL);
+        gabion__txn_begin__free_unpacked(parts, nullptr);
     }
     if (rc == 0) {
         rc = put_state(apply->db, txn, META_TXN_ABORTED);
@@ -546,7 +547,8 @@ int apply_txn_forget(struct apply *apply, const Gabion__TxnForget *op)
     struct meta_db *db = apply->db;
     struct meta_txn *txn = meta_db_txn(db, op->number);
 
-    if (txn == NULL || (txn->state == META_TXN_PREPARING && !is_blank(txn))) {
+    if (txn == nullptr ||
+        (txn->state == META_TXN_PREPARING && !is_blank(txn))) {
         return -ESTALE;
     }
     meta_db_txn_remove(db, txn);

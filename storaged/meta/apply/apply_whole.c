@@ -22,7 +22,7 @@ int apply_create_draft(struct apply *apply, const Gabion__CreateDraft *op)
     if (!apply_is_reserved(apply->db, op->ino)) {
         return -EINVAL;
     }
-    if (meta_lock_on_inode(apply->db, op->ino, NULL)) {
+    if (meta_lock_on_inode(apply->db, op->ino, nullptr)) {
         return -EINPROGRESS;
     }
     rc = meta_inode_insert(apply->db, &inode);
@@ -107,7 +107,7 @@ int apply_annotate(struct apply *apply, const Gabion__Annotate *op)
         return -EPERM;
     }
     rc = apply_flags_check_op(apply->op, &inode);
-    if (rc == 0 && op->set != NULL) {
+    if (rc == 0 && op->set != nullptr) {
         rc = apply_privileges_check(apply, &inode);
     }
     if (rc == 0) {
@@ -116,13 +116,13 @@ int apply_annotate(struct apply *apply, const Gabion__Annotate *op)
     if (rc == 0) {
         rc = meta_extra_annotate(apply->db, &inode, &op->annotation);
     }
-    if (rc == 0 && op->set != NULL) {
+    if (rc == 0 && op->set != nullptr) {
         rc = apply_set_plain(apply, op->set, &inode);
     }
     if (rc != 0) {
         return rc;
     }
-    if (!op->keeps_ctime || op->set != NULL) {
+    if (!op->keeps_ctime || op->set != nullptr) {
         inode.ctime_ns = apply->op->now_ns;
         apply_feed_mark(apply, &inode, RECORD_HAS_ATTR);
     }
@@ -189,11 +189,11 @@ static int retain(struct apply *apply,
     if (meta_inode_is_sealed(inode)) {
         return -EROFS;
     }
-    if (op->retention == NULL && meta_inode_is_directory(inode)) {
+    if (op->retention == nullptr && meta_inode_is_directory(inode)) {
         meta_retention_change_pin(apply->db, inode, op);
         return 0;
     }
-    if (op->retention == NULL || !S_ISREG(inode->mode)) {
+    if (op->retention == nullptr || !S_ISREG(inode->mode)) {
         return -EINVAL;
     }
     rc = apply_check_version(apply, inode, op->content_version);
@@ -277,7 +277,7 @@ static int check_new(struct apply *apply, const Gabion__Publish *op)
     if (!apply_is_reserved(apply->db, op->ino)) {
         return -EINVAL;
     }
-    return op->content != NULL ? apply_check_content(apply, op->content) : 0;
+    return op->content != nullptr ? apply_check_content(apply, op->content) : 0;
 }
 
 static int check_draft(struct apply *apply, const struct meta_inode *inode)
@@ -303,7 +303,7 @@ static int check_linked(struct apply *apply,
     if (inode->nlink == 0) {
         return -EIDRM;
     }
-    if (meta_inode_is_retained(inode) && op->properties != NULL) {
+    if (meta_inode_is_retained(inode) && op->properties != nullptr) {
         return -EPERM;
     }
     rc = op->from_parent != 0 ? name_edit_check_move(inode) : 0;
@@ -312,7 +312,7 @@ static int check_linked(struct apply *apply,
     }
     return rc != 0 || op->from_parent != 0
                ? rc
-               : name_edit_check_link(apply, inode, NULL);
+               : name_edit_check_link(apply, inode, nullptr);
 }
 
 int apply_publish_check(struct apply *apply,
@@ -335,7 +335,7 @@ static int write_new(struct apply *apply,
 {
     int rc = 0;
 
-    if (op->content != NULL) {
+    if (op->content != nullptr) {
         rc = apply_write_content(apply, op->content, inode);
     }
     inode->parent = op->parent;
@@ -371,7 +371,7 @@ static int write_acl(struct apply *apply,
     struct apply_acl acl = { 0 };
 
     if (op->source == GABION__PUBLISH_SOURCE__PUBLISH_LINKED ||
-        op->properties == NULL || op->properties->access_acl.len == 0 ||
+        op->properties == nullptr || op->properties->access_acl.len == 0 ||
         inode->n_xattrs > 0) {
         return 0;
     }
@@ -387,14 +387,14 @@ static int write_published(struct apply *apply,
 {
     int rc = write_acl(apply, op, inode);
 
-    if (rc == 0 && op->properties != NULL &&
-        op->properties->retention != NULL) {
+    if (rc == 0 && op->properties != nullptr &&
+        op->properties->retention != nullptr) {
         rc = meta_retention_begin(apply->db, inode, op->properties->retention);
     }
     if (rc == 0) {
         rc = write_inode(apply, op, inode);
     }
-    if (rc != 0 || op->properties == NULL) {
+    if (rc != 0 || op->properties == nullptr) {
         return rc;
     }
     rc = apply_chmod_acl(apply, inode);
@@ -411,9 +411,9 @@ int apply_publish_file(struct apply *apply,
     const struct entry_name to = { op->parent, &op->name };
     int rc = from.parent != 0
                  ? name_edit_move(apply, inode, to.parent, from, to)
-                 : name_edit_link(apply, inode, to, NULL, op->arrives);
+                 : name_edit_link(apply, inode, to, nullptr, op->arrives);
 
-    if (op->properties != NULL) {
+    if (op->properties != nullptr) {
         inode->mode = S_IFREG | op->properties->mode;
         inode->uid = op->properties->uid;
         inode->gid = op->properties->gid;

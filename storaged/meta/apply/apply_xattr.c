@@ -72,7 +72,7 @@ static int get_copy(struct meta_db *db,
     sqlite3_stmt *row;
     int rc;
 
-    *ret_value = NULL;
+    *ret_value = nullptr;
     *ret_size = 0;
     if (inode->n_xattrs == 0) {
         return 0;
@@ -82,7 +82,7 @@ static int get_copy(struct meta_db *db,
         size_t size = (size_t)sqlite3_column_bytes(row, 0);
 
         *ret_value = malloc(size > 0 ? size : 1);
-        if (*ret_value == NULL) {
+        if (*ret_value == nullptr) {
             rc = -ENOMEM;
         } else if (size > 0) {
             memcpy(*ret_value, sqlite3_column_blob(row, 0), size);
@@ -296,12 +296,12 @@ int apply_inherit_acl(struct apply *apply,
     if (rc != 0) {
         return rc;
     }
-    if (ret_acl->bytes == NULL || ret_acl->size == 0) {
+    if (ret_acl->bytes == nullptr || ret_acl->size == 0) {
         inode->mode &= ~(umask & 0777u);
         return 0;
     }
     ret_acl->access = malloc(ret_acl->size);
-    if (ret_acl->access == NULL) {
+    if (ret_acl->access == nullptr) {
         apply_acl_close(ret_acl);
         return -ENOMEM;
     }
@@ -309,11 +309,11 @@ int apply_inherit_acl(struct apply *apply,
     inode->mode = acl_inherit(ret_acl->access, ret_acl->size, inode->mode);
     if (acl_is_minimal(ret_acl->access, ret_acl->size)) {
         free(ret_acl->access);
-        ret_acl->access = NULL;
+        ret_acl->access = nullptr;
     }
     ret_acl->store_default = S_ISDIR(inode->mode);
     inode->n_xattrs +=
-        (uint32_t)(ret_acl->access != NULL) + ret_acl->store_default;
+        (uint32_t)(ret_acl->access != nullptr) + ret_acl->store_default;
     return 0;
 }
 
@@ -323,7 +323,7 @@ int apply_write_acl(struct apply *apply,
 {
     int rc = 0;
 
-    if (acl->access != NULL) {
+    if (acl->access != nullptr) {
         rc = meta_xattr_put(apply->db, ino, &access_name, acl->access,
                             acl->size);
     }
@@ -347,7 +347,7 @@ int apply_chmod_acl(struct apply *apply, const struct meta_inode *inode)
     size_t size;
     int rc = get_copy(apply->db, inode, &access_name, &value, &size);
 
-    if (rc == 0 && value != NULL) {
+    if (rc == 0 && value != nullptr) {
         acl_chmod(value, size, inode->mode);
         rc = meta_xattr_put(apply->db, inode->ino, &access_name, value, size);
     }

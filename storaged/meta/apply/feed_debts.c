@@ -214,7 +214,7 @@ int feed_debts_end_session(const struct apply *apply)
 {
     struct meta_sql *sql = &apply->db->writer;
     const uint64_t session = apply->op->session;
-    sqlite3_stmt *inos = NULL;
+    sqlite3_stmt *inos = nullptr;
     int rc = meta_sql_query(
         sql,
         "SELECT parent FROM feed_vacancy WHERE session = ?1"
@@ -224,7 +224,7 @@ int feed_debts_end_session(const struct apply *apply)
 
     assert(feed_debts_are_kept(apply));
     SQL_FOR_ROWS (inos, &rc) {
-        Gabion__FeedRecord *record = NULL;
+        Gabion__FeedRecord *record = nullptr;
 
         rc = meta_feed_add(apply->db, apply->op, &record);
         if (rc == 0) {

@@ -73,12 +73,12 @@ static int add_name(Gabion__FeedRow *row,
 {
     Gabion__FeedRecord *record = WIRE_ADD(row, record, feed_record);
 
-    if (record == NULL) {
+    if (record == nullptr) {
         return -ENOMEM;
     }
     *record = *row->record[first];
     record->parent = loss->parent;
-    record->name = (ProtobufCBinaryData){ 0, NULL };
+    record->name = (ProtobufCBinaryData){ 0, nullptr };
     return wire_copy(&record->name, loss->name.data, loss->name.len);
 }
 
@@ -88,14 +88,14 @@ static void remove_name(Gabion__FeedRow *row,
                         size_t first,
                         const Gabion__FeedRecord *gain)
 {
-    size_t at = gain != NULL ? row->n_record - 1 : first;
+    size_t at = gain != nullptr ? row->n_record - 1 : first;
 
-    while (gain != NULL && at > first &&
+    while (gain != nullptr && at > first &&
            !(row->record[at]->parent == gain->parent &&
              wire_equals(&row->record[at]->name, &gain->name))) {
         at--;
     }
-    gabion__feed_record__free_unpacked(row->record[at], NULL);
+    gabion__feed_record__free_unpacked(row->record[at], nullptr);
     row->record[at] = row->record[--row->n_record];
 }
 
@@ -104,7 +104,7 @@ static void remove_name(Gabion__FeedRow *row,
 static int undo_op(Gabion__FeedRow *row, size_t first, size_t start, size_t end)
 {
     const uint64_t ino = row->record[first]->ino;
-    const Gabion__FeedRecord *gain = NULL;
+    const Gabion__FeedRecord *gain = nullptr;
     bool has_link = false;
     int rc = 0;
 
@@ -124,7 +124,7 @@ static int undo_op(Gabion__FeedRow *row, size_t first, size_t start, size_t end)
             other->size = row->record[first]->size;
         }
     }
-    if (rc == 0 && (gain != NULL || has_link) && row->n_record - first > 1) {
+    if (rc == 0 && (gain != nullptr || has_link) && row->n_record - first > 1) {
         remove_name(row, first, gain);
     }
     return rc;

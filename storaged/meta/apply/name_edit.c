@@ -114,7 +114,7 @@ int name_edit_check_link(const struct apply *apply,
                          const struct meta_inode *inode,
                          const ProtobufCBinaryData *restores)
 {
-    if (restores != NULL && restores->len > 0) {
+    if (restores != nullptr && restores->len > 0) {
         return trash_check_restore(apply->db, inode, restores);
     }
     if (meta_inode_is_directory(inode)) {
@@ -154,7 +154,7 @@ int name_edit_link(const struct apply *apply,
     if (rc != 0 || apply->is_trial) {
         return rc;
     }
-    if (restores != NULL && restores->len > 0) {
+    if (restores != nullptr && restores->len > 0) {
         rc = trash_take(apply->db, inode->ino, restores);
     }
     return rc != 0 ? rc

@@ -45,8 +45,8 @@ static bool has_whole_step(Gabion__TxnStep *const *steps, size_t n_steps)
         const Gabion__TxnStep *step = steps[i];
 
         has = step->kind == TXN_STEP_PUBLISH || step->mismatch != 0 ||
-              step->condition != NULL || step->op != 0 ||
-              (step->inode != NULL && step->inode->annotation.len > 0);
+              step->condition != nullptr || step->op != 0 ||
+              (step->inode != nullptr && step->inode->annotation.len > 0);
     }
     return has;
 }
@@ -89,11 +89,11 @@ static bool has_extended_key(const Gabion__CommitWrites *op)
 {
     bool has = false;
 
-    for (size_t i = 0; op != NULL && i < op->n_object && !has; i++) {
+    for (size_t i = 0; op != nullptr && i < op->n_object && !has; i++) {
         has = is_encrypted(op->object[i]) &&
               (op->object[i]->unit & OBJECT_KEY_BITS) != 0;
     }
-    for (size_t i = 0; op != NULL && i < op->n_file; i++) {
+    for (size_t i = 0; op != nullptr && i < op->n_file; i++) {
         for (size_t j = 0; j < op->file[i]->n_extent && !has; j++) {
             has = key_version_is_extended(
                 inline_key_version(op->file[i]->extent[j]->stream));
@@ -105,7 +105,7 @@ static bool has_extended_key(const Gabion__CommitWrites *op)
 /* What the objects and keys of any op need. `op` may be NULL. */
 static uint32_t level_of_content(const Gabion__CommitWrites *op)
 {
-    for (size_t i = 0; op != NULL && i < op->n_object; i++) {
+    for (size_t i = 0; op != nullptr && i < op->n_object; i++) {
         if (op->object[i]->is_narrow) {
             return FEATURE_LEVEL_NARROW;
         }
@@ -126,11 +126,11 @@ static uint32_t level_of_commit(const Gabion__CommitWrites *op)
 
 static uint32_t level_of_clone(const Gabion__Clone *op)
 {
-    uint32_t level =
-        level_of_content(op->borrowed != NULL ? op->borrowed->content : NULL);
+    uint32_t level = level_of_content(
+        op->borrowed != nullptr ? op->borrowed->content : nullptr);
 
-    return MAX(level,
-               whole_files_if(op->source_version != 0 || op->borrowed != NULL));
+    return MAX(level, whole_files_if(op->source_version != 0 ||
+                                     op->borrowed != nullptr));
 }
 
 static uint32_t level_of_move(const Gabion__MoveExtents *op)
@@ -138,7 +138,7 @@ static uint32_t level_of_move(const Gabion__MoveExtents *op)
     if (op->is_whole || op->is_known || op->n_borrower > 0) {
         return FEATURE_LEVEL_DORMANCY;
     }
-    if (op->object != NULL && op->object->is_narrow) {
+    if (op->object != nullptr && op->object->is_narrow) {
         return FEATURE_LEVEL_NARROW;
     }
     return op->has_offsets ? FEATURE_LEVEL_CLASSES
@@ -176,14 +176,14 @@ static uint32_t level_of_retention(const Gabion__SetRetention *op)
     if (op->pin != GABION__PIN_CHANGE__PIN_SET) {
         return FEATURE_LEVEL_UNPINNING;
     }
-    return op->retention != NULL && op->retention->is_copy
+    return op->retention != nullptr && op->retention->is_copy
                ? FEATURE_LEVEL_CARRYING
                : FEATURE_LEVEL_RETENTION;
 }
 
 static bool publishes_retention(const Gabion__Publish *op)
 {
-    return op->properties != NULL && op->properties->retention != NULL;
+    return op->properties != nullptr && op->properties->retention != nullptr;
 }
 
 static uint32_t level_of_publish(const Gabion__Publish *op)
@@ -197,7 +197,7 @@ static uint32_t level_of_publish(const Gabion__Publish *op)
     if (publishes_retention(op)) {
         return FEATURE_LEVEL_RETENTION;
     }
-    return set != NULL && (set->access_acl.len > 0 || set->policy != 0)
+    return set != nullptr && (set->access_acl.len > 0 || set->policy != 0)
                ? FEATURE_LEVEL_SHARED_OBJECTS
                : FEATURE_LEVEL_WHOLE_FILES;
 }
@@ -205,9 +205,9 @@ static uint32_t level_of_publish(const Gabion__Publish *op)
 /* The coordinator has checked its own level with the client's op. */
 static uint32_t level_of_begin(const Gabion__TxnBegin *op)
 {
-    return whole_files_if(op->is_blank ||
-                          has_whole_step(op->step, op->n_step) ||
-                          (op->create != NULL && op->create->presets != NULL));
+    return whole_files_if(
+        op->is_blank || has_whole_step(op->step, op->n_step) ||
+        (op->create != nullptr && op->create->presets != nullptr));
 }
 
 static uint32_t level_of_prepare(const Gabion__TxnPrepare *op)
@@ -215,7 +215,7 @@ static uint32_t level_of_prepare(const Gabion__TxnPrepare *op)
     for (size_t i = 0; i < op->n_step; i++) {
         const Gabion__Publish *publish = op->step[i]->publish;
 
-        if (publish != NULL && publishes_retention(publish)) {
+        if (publish != nullptr && publishes_retention(publish)) {
             return FEATURE_LEVEL_RETENTION;
         }
     }
@@ -242,7 +242,7 @@ uint32_t apply_feature_level(const Gabion__Op *op)
 {
     uint32_t level = level_of_body(op);
 
-    return MAX(level, whole_files_if(op->cross_shard != NULL));
+    return MAX(level, whole_files_if(op->cross_shard != nullptr));
 }
 
 /* Level 0 is frozen, so this list is final. */

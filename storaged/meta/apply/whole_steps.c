@@ -35,7 +35,7 @@ static Gabion__TxnStep *add_step(struct whole_steps *steps,
  * the inode checks the rest, on the inode's shard. */
 static bool is_expected(const Gabion__Condition *condition, uint64_t entry)
 {
-    return condition == NULL ||
+    return condition == nullptr ||
            condition->kind == GABION__CONDITION_KIND__CONDITION_ANY ||
            condition->ino == entry;
 }

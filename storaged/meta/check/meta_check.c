@@ -408,7 +408,7 @@ static int add(struct meta_findings *findings, const char *text)
     if (findings->n_texts < META_FINDINGS_MAX) {
         char *copy = strdup(text);
 
-        if (copy == NULL) {
+        if (copy == nullptr) {
             return -ENOMEM;
         }
         findings->texts[findings->n_texts++] = copy;
@@ -421,7 +421,7 @@ int meta_check_rule(sqlite3 *handle,
                     struct meta_findings *findings)
 {
     sqlite3_stmt *rows;
-    int code = sqlite3_prepare_v2(handle, rule, -1, &rows, NULL);
+    int code = sqlite3_prepare_v2(handle, rule, -1, &rows, nullptr);
     int rc = 0;
 
     while (code == SQLITE_OK || code == SQLITE_ROW) {
@@ -429,7 +429,7 @@ int meta_check_rule(sqlite3 *handle,
         if (code == SQLITE_ROW) {
             const char *text = (const char *)sqlite3_column_text(rows, 0);
 
-            rc = text == NULL ? -ENOMEM : add(findings, text);
+            rc = text == nullptr ? -ENOMEM : add(findings, text);
         }
         if (rc != 0) {
             break;
@@ -462,7 +462,7 @@ static int run_rules(struct check *check)
                            "PRAGMA temp_store=FILE; PRAGMA query_only=ON;"
                            "BEGIN");
 
-    if (rc == 0 && check->is_stopping != NULL) {
+    if (rc == 0 && check->is_stopping != nullptr) {
         sqlite3_progress_handler(check->sql.handle, STEPS_PER_LOOK, look,
                                  check);
     }

@@ -71,9 +71,9 @@ static const char *const rules[] = {
 
 int meta_check_usage(sqlite3 *handle, struct meta_findings *findings)
 {
-    bool has_reserved =
-        sqlite3_table_column_metadata(handle, NULL, "inode", "reserved", NULL,
-                                      NULL, NULL, NULL, NULL) == SQLITE_OK;
+    bool has_reserved = sqlite3_table_column_metadata(
+                            handle, nullptr, "inode", "reserved", nullptr,
+                            nullptr, nullptr, nullptr, nullptr) == SQLITE_OK;
     int rc =
         meta_check_rule(handle,
                         has_reserved ? SHARES_RULE(" - coalesce(reserved, 0)")

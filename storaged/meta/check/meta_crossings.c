@@ -91,7 +91,7 @@ static int look(void *context)
 static int run(struct meta_crossings *crossings, const char *text)
 {
     sqlite3 *handle = crossings->sql.handle;
-    int code = sqlite3_exec(handle, text, NULL, NULL, NULL);
+    int code = sqlite3_exec(handle, text, nullptr, nullptr, nullptr);
 
     if ((code & 0xff) == SQLITE_INTERRUPT) {
         return -ECANCELED;
@@ -111,12 +111,12 @@ static int add_busy(sqlite3_stmt *insert, uint64_t ino)
 /* The inodes that a prepared part changes, or names of them. */
 static int add_intent(sqlite3_stmt *insert, sqlite3_stmt *row)
 {
-    Gabion__TxnPrepare *prepare =
-        gabion__txn_prepare__unpack(NULL, (size_t)sqlite3_column_bytes(row, 0),
-                                    sqlite3_column_blob(row, 0));
+    Gabion__TxnPrepare *prepare = gabion__txn_prepare__unpack(
+        nullptr, (size_t)sqlite3_column_bytes(row, 0),
+        sqlite3_column_blob(row, 0));
     int rc = 0;
 
-    if (prepare == NULL) {
+    if (prepare == nullptr) {
         return -EBADMSG;
     }
     for (size_t i = 0; i < prepare->n_step && rc == 0; i++) {
@@ -131,7 +131,7 @@ static int add_intent(sqlite3_stmt *insert, sqlite3_stmt *row)
             rc = add_busy(insert, step->new_ino);
         }
     }
-    gabion__txn_prepare__free_unpacked(prepare, NULL);
+    gabion__txn_prepare__free_unpacked(prepare, nullptr);
     return rc;
 }
 
@@ -143,12 +143,12 @@ static int add_intents(struct meta_crossings *crossings)
     };
     struct meta_sql statements = { .handle = crossings->sql.handle };
     int rc = meta_sql_prepare(&statements, texts, 2);
-    sqlite3_stmt *intents = rc == 0 ? statements.statements[0] : NULL;
+    sqlite3_stmt *intents = rc == 0 ? statements.statements[0] : nullptr;
 
     SQL_FOR_ROWS (intents, &rc) {
         rc = add_intent(statements.statements[1], intents);
     }
-    statements.handle = NULL; /* is the list's */
+    statements.handle = nullptr; /* is the list's */
     meta_sql_close(&statements);
     return rc;
 }
@@ -158,7 +158,7 @@ static int make(struct meta_crossings *crossings, struct meta_db *db)
 {
     sqlite3 *handle = crossings->sql.handle;
     char *attach = sqlite3_mprintf("ATTACH %Q AS shard; BEGIN", db->path);
-    int rc = attach != NULL ? run(crossings, tables) : -ENOMEM;
+    int rc = attach != nullptr ? run(crossings, tables) : -ENOMEM;
 
     if (rc == 0) {
         rc = meta_db_flush(db);
@@ -173,13 +173,13 @@ static int make(struct meta_crossings *crossings, struct meta_db *db)
     if (rc == 0) {
         rc = run(crossings, views);
     }
-    if (crossings->is_stopping != NULL) {
+    if (crossings->is_stopping != nullptr) {
         sqlite3_progress_handler(handle, STEPS_PER_LOOK, look, crossings);
     }
     for (size_t i = 0; i < sizeof fill / sizeof fill[0] && rc == 0; i++) {
         rc = run(crossings, fill[i]);
     }
-    sqlite3_progress_handler(handle, 0, NULL, NULL);
+    sqlite3_progress_handler(handle, 0, nullptr, nullptr);
     if (rc == 0) {
         rc = add_intents(crossings);
     }
@@ -190,9 +190,10 @@ static int make(struct meta_crossings *crossings, struct meta_db *db)
 
 static int open_list(struct meta_sql *sql)
 {
-    int code = sqlite3_open_v2(
-        "", &sql->handle, /* a temporary file */
-        SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_NOMUTEX, NULL);
+    int code = sqlite3_open_v2("", &sql->handle, /* a temporary file */
+                               SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE |
+                                   SQLITE_OPEN_NOMUTEX,
+                               nullptr);
 
     if (code == SQLITE_OK) {
         code = sqlite3_busy_timeout(sql->handle, META_SQL_BUSY_MS);
@@ -208,7 +209,7 @@ int meta_crossings_new(struct meta_db *db,
     struct meta_crossings *crossings = calloc(1, sizeof *crossings);
     int rc;
 
-    if (crossings == NULL) {
+    if (crossings == nullptr) {
         return -ENOMEM;
     }
     crossings->is_stopping = is_stopping;
@@ -223,7 +224,7 @@ int meta_crossings_new(struct meta_db *db,
     }
     if (rc != 0) {
         meta_crossings_free(crossings);
-        crossings = NULL;
+        crossings = nullptr;
     }
     meta_db_unpin(db);
     *ret_crossings = crossings;
@@ -232,7 +233,7 @@ int meta_crossings_new(struct meta_db *db,
 
 void meta_crossings_free(struct meta_crossings *crossings)
 {
-    if (crossings != NULL) {
+    if (crossings != nullptr) {
         meta_sql_close(&crossings->sql);
         free(crossings);
     }
@@ -244,7 +245,7 @@ static int add_name(Gabion__ListCrossingsReply *reply, sqlite3_stmt *row)
 {
     Gabion__CrossingName *name = WIRE_ADD(reply, name, crossing_name);
 
-    if (name == NULL) {
+    if (name == nullptr) {
         return -ENOMEM;
     }
     name->ino = meta_sql_u64(row, 2);
@@ -260,7 +261,7 @@ static int add_inode(Gabion__ListCrossingsReply *reply, sqlite3_stmt *row)
 {
     Gabion__CrossingInode *inode = WIRE_ADD(reply, inode, crossing_inode);
 
-    if (inode == NULL) {
+    if (inode == nullptr) {
         return -ENOMEM;
     }
     inode->ino = meta_sql_u64(row, 2);
@@ -295,7 +296,7 @@ static int fill_page(struct meta_crossings *crossings,
     int rc = 0;
 
     reply->busy = calloc(META_CROSSINGS_PAGE, sizeof reply->busy[0]);
-    if (reply->busy == NULL) {
+    if (reply->busy == nullptr) {
         return -ENOMEM;
     }
     meta_sql_bind(rows, SQL_VALUES(after, META_CROSSINGS_PAGE));
@@ -318,14 +319,14 @@ int meta_crossings_page(struct meta_crossings *crossings,
     Gabion__ListCrossingsReply *reply = malloc(sizeof *reply);
     int rc;
 
-    if (reply == NULL) {
+    if (reply == nullptr) {
         return -ENOMEM;
     }
     gabion__list_crossings_reply__init(reply);
     reply->done = true;
     rc = fill_page(crossings, after, reply);
     if (rc != 0) {
-        gabion__list_crossings_reply__free_unpacked(reply, NULL);
+        gabion__list_crossings_reply__free_unpacked(reply, nullptr);
         return rc;
     }
     *ret_reply = reply;

@@ -62,7 +62,7 @@ static int hash_row(sqlite3_stmt *row, uint64_t *hash)
         } else if (type != SQLITE_NULL) {
             const void *bytes = sqlite3_column_blob(row, i);
 
-            if (bytes == NULL &&
+            if (bytes == nullptr &&
                 sqlite3_errcode(sqlite3_db_handle(row)) == SQLITE_NOMEM) {
                 return -ENOMEM;
             }
@@ -77,8 +77,8 @@ static int prepare(struct meta_digest *digest,
                    const char *text,
                    sqlite3_stmt **ret_statement)
 {
-    int code =
-        sqlite3_prepare_v2(digest->sql.handle, text, -1, ret_statement, NULL);
+    int code = sqlite3_prepare_v2(digest->sql.handle, text, -1, ret_statement,
+                                  nullptr);
 
     return code == SQLITE_OK ? 0 : meta_sql_fail(digest->sql.handle, code);
 }
@@ -86,7 +86,7 @@ static int prepare(struct meta_digest *digest,
 static int add_rows(struct meta_digest *digest, const char *query)
 {
     uint64_t seed = mix(0, hash_bytes(query, strlen(query)));
-    sqlite3_stmt *rows = NULL;
+    sqlite3_stmt *rows = nullptr;
     uint64_t n = 0;
     int rc = prepare(digest, query, &rows);
 
@@ -110,7 +110,7 @@ int meta_digest_compute(struct meta_digest *digest,
                         void *context,
                         uint64_t *ret_value)
 {
-    sqlite3_stmt *queries = NULL;
+    sqlite3_stmt *queries = nullptr;
     int rc = prepare(digest, list_queries, &queries);
 
     digest->is_stopping = is_stopping;
@@ -119,7 +119,7 @@ int meta_digest_compute(struct meta_digest *digest,
     SQL_FOR_ROWS (queries, &rc) {
         const char *query = (const char *)sqlite3_column_text(queries, 0);
 
-        rc = query != NULL ? add_rows(digest, query) : -ENOMEM;
+        rc = query != nullptr ? add_rows(digest, query) : -ENOMEM;
     }
     (void)sqlite3_finalize(queries);
     *ret_value = digest->sum;
@@ -132,7 +132,7 @@ int meta_digest_new(struct meta_db *db, struct meta_digest **ret_digest)
     int64_t index = 0;
     int rc;
 
-    if (digest == NULL) {
+    if (digest == nullptr) {
         return -ENOMEM;
     }
     digest->db = db;
@@ -156,7 +156,7 @@ int meta_digest_new(struct meta_db *db, struct meta_digest **ret_digest)
 
 void meta_digest_free(struct meta_digest *digest)
 {
-    if (digest == NULL) {
+    if (digest == nullptr) {
         return;
     }
     meta_sql_close(&digest->sql);

@@ -115,12 +115,13 @@ static int open_target(struct meta_copy *copy)
         code = sqlite3_exec(copy->target,
                             "PRAGMA journal_mode=OFF; PRAGMA synchronous=OFF;"
                             "PRAGMA locking_mode=EXCLUSIVE",
-                            NULL, NULL, NULL);
+                            nullptr, nullptr, nullptr);
     }
     if (code == SQLITE_OK) {
         copy->backup = sqlite3_backup_init(copy->target, "main",
                                            copy->source.handle, "main");
-        code = copy->backup != NULL ? SQLITE_OK : sqlite3_errcode(copy->target);
+        code =
+            copy->backup != nullptr ? SQLITE_OK : sqlite3_errcode(copy->target);
     }
     return meta_sql_errno(code);
 }
@@ -134,12 +135,12 @@ int meta_copy_begin(struct meta_db *db,
     struct meta_copy *copy = calloc(1, sizeof *copy);
     int rc;
 
-    if (copy == NULL) {
+    if (copy == nullptr) {
         return -ENOMEM;
     }
     copy->fd = -1;
     copy->file = strdup(file);
-    if (copy->file == NULL) {
+    if (copy->file == nullptr) {
         free(copy);
         return -ENOMEM;
     }
@@ -165,9 +166,9 @@ int meta_copy_begin(struct meta_db *db,
 static void close_source(struct meta_copy *copy)
 {
     meta_sql_close(&copy->source);
-    if (copy->db != NULL) {
+    if (copy->db != nullptr) {
         meta_db_unpin(copy->db);
-        copy->db = NULL;
+        copy->db = nullptr;
     }
 }
 
@@ -177,8 +178,8 @@ static int end_backup(struct meta_copy *copy)
     int code = sqlite3_backup_finish(copy->backup);
     int closed = sqlite3_close(copy->target);
 
-    copy->backup = NULL;
-    copy->target = NULL;
+    copy->backup = nullptr;
+    copy->target = nullptr;
     close_source(copy);
     return meta_sql_errno(code != SQLITE_OK ? code : closed);
 }
@@ -195,7 +196,7 @@ static int begin_reading(struct meta_copy *copy)
     copy->state.made = 0;
     copy->checksums =
         calloc((copy->state.size - 1) / META_COPY_CHUNK + 1, sizeof(uint32_t));
-    return copy->checksums != NULL ? 0 : -ENOMEM;
+    return copy->checksums != nullptr ? 0 : -ENOMEM;
 }
 
 static int copy_pages(struct meta_copy *copy)
@@ -243,7 +244,7 @@ static int sum_chunk(struct meta_copy *copy)
     size_t size = 0;
     int rc;
 
-    if (data == NULL) {
+    if (data == nullptr) {
         return -ENOMEM;
     }
     rc = read_chunk(copy, state->made, data, &size);
@@ -262,7 +263,7 @@ static int sum_chunk(struct meta_copy *copy)
 int meta_copy_step(struct meta_copy *copy)
 {
     assert(!copy->state.is_ready);
-    return copy->backup != NULL ? copy_pages(copy) : sum_chunk(copy);
+    return copy->backup != nullptr ? copy_pages(copy) : sum_chunk(copy);
 }
 
 /* ---------------------------------------------------------------- reading */
@@ -271,7 +272,7 @@ void meta_copy_get_state(const struct meta_copy *copy,
                          struct meta_copy_state *ret_state)
 {
     *ret_state = copy->state;
-    if (copy->backup == NULL && !copy->state.is_ready) {
+    if (copy->backup == nullptr && !copy->state.is_ready) {
         ret_state->made = copy->state.size;
     }
 }
@@ -298,7 +299,7 @@ int meta_copy_read(const struct meta_copy *copy,
 
 void meta_copy_free(struct meta_copy *copy)
 {
-    if (copy == NULL) {
+    if (copy == nullptr) {
         return;
     }
     (void)sqlite3_backup_finish(copy->backup);

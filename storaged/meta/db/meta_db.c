@@ -55,7 +55,7 @@ int meta_db_integer(struct meta_db *db,
 
     meta_sql_bind(row, values, n);
     rc = meta_sql_row(row);
-    if (rc == 0 && ret_value != NULL) {
+    if (rc == 0 && ret_value != nullptr) {
         *ret_value = meta_sql_u64(row, 0);
     }
     (void)sqlite3_reset(row);
@@ -85,7 +85,7 @@ struct meta_session *meta_db_session(struct meta_db *db, uint64_t id)
     size_t i = find_session(db, id);
 
     return i < db->n_sessions && db->sessions[i].id == id ? &db->sessions[i]
-                                                          : NULL;
+                                                          : nullptr;
 }
 
 struct meta_session *meta_db_session_add(struct meta_db *db, uint64_t id)
@@ -94,7 +94,7 @@ struct meta_session *meta_db_session_add(struct meta_db *db, uint64_t id)
 
     if (ARRAY_RESERVE(&db->sessions, &db->sessions_capacity,
                       db->n_sessions + 1) != 0) {
-        return NULL;
+        return nullptr;
     }
     memmove(&db->sessions[i + 1], &db->sessions[i],
             (db->n_sessions - i) * sizeof db->sessions[0]);
@@ -148,7 +148,7 @@ static int load_sessions(struct meta_db *db)
         struct meta_session *session =
             meta_db_session_add(db, meta_sql_u64(rows, 0));
 
-        if (session == NULL) {
+        if (session == nullptr) {
             return -ENOMEM;
         }
         session->acked = meta_sql_u64(rows, 1);
@@ -164,13 +164,13 @@ struct meta_txn *meta_db_txn(struct meta_db *db, uint64_t number)
             return &db->txns[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 struct meta_txn *meta_db_txn_add(struct meta_db *db, uint64_t number)
 {
     if (ARRAY_RESERVE(&db->txns, &db->txns_capacity, db->n_txns + 1) != 0) {
-        return NULL;
+        return nullptr;
     }
     db->txns[db->n_txns] = (struct meta_txn){ .number = number };
     return &db->txns[db->n_txns++];
@@ -193,7 +193,7 @@ static int load_txns(struct meta_db *db)
     SQL_FOR_ROWS (rows, &rc) {
         struct meta_txn *txn = meta_db_txn_add(db, meta_sql_u64(rows, 0));
 
-        if (txn == NULL) {
+        if (txn == nullptr) {
             return -ENOMEM;
         }
         txn->state = (enum meta_txn_state)sqlite3_column_int64(rows, 1);
@@ -280,7 +280,7 @@ static int open_writer_handle(struct meta_db *db, struct errmsg *msg)
     }
     if (rc == 0) {
         rc = meta_sql_errno(sqlite3_db_config(
-            db->writer.handle, SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1, NULL));
+            db->writer.handle, SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1, nullptr));
     }
     return rc;
 }
@@ -311,7 +311,8 @@ static int open_writer(struct meta_db *db, uint64_t cluster, struct errmsg *msg)
 
 static int open_syncer(struct meta_db *db, struct errmsg *msg)
 {
-    int rc = meta_sql_open(db->path, NULL, OTHER_CACHE_KIB, &db->syncer, msg);
+    int rc =
+        meta_sql_open(db->path, nullptr, OTHER_CACHE_KIB, &db->syncer, msg);
 
     if (rc == 0) { /* the first read opens the WAL */
         rc = meta_sql_exec(&db->syncer, "SELECT applied FROM counter");
@@ -320,7 +321,7 @@ static int open_syncer(struct meta_db *db, struct errmsg *msg)
         rc = meta_sql_errno(sqlite3_file_control(
             db->syncer.handle, "main", SQLITE_FCNTL_JOURNAL_POINTER, &db->wal));
     }
-    if (rc == 0 && (db->wal == NULL || db->wal->pMethods == NULL)) {
+    if (rc == 0 && (db->wal == nullptr || db->wal->pMethods == nullptr)) {
         errmsg_set(msg,
                    "%s: the filesystem does not support SQLite's write-ahead "
                    "log; use a local filesystem",
@@ -354,7 +355,7 @@ static int find_database(const char *path, struct errmsg *msg)
         return -EIO;
     }
     wal = sqlite3_mprintf("%s-wal", path);
-    if (wal == NULL) {
+    if (wal == nullptr) {
         return -ENOMEM;
     }
     found = stat(wal, &st);
@@ -391,11 +392,11 @@ static struct meta_db *db_new(const char *path, const struct meta_shard_id *id)
 {
     struct meta_db *db = calloc(1, sizeof *db);
 
-    if (db == NULL) {
-        return NULL;
+    if (db == nullptr) {
+        return nullptr;
     }
-    (void)pthread_mutex_init(&db->writer_lock, NULL);
-    (void)pthread_mutex_init(&db->sync_lock, NULL);
+    (void)pthread_mutex_init(&db->writer_lock, nullptr);
+    (void)pthread_mutex_init(&db->sync_lock, nullptr);
     recent_objects_init(&db->recent);
     name_log_init(&db->names);
     result_table_init(&db->results, &db->writer);
@@ -404,9 +405,9 @@ static struct meta_db *db_new(const char *path, const struct meta_shard_id *id)
     db->path = strdup(path);
     db->inodes = calloc(META_INODE_CACHE_SIZE + META_INODE_MERGED_MAX,
                         sizeof *db->inodes);
-    if (db->path == NULL || db->inodes == NULL) {
+    if (db->path == nullptr || db->inodes == nullptr) {
         meta_db_close(db);
-        return NULL;
+        return nullptr;
     }
     return db;
 }
@@ -420,7 +421,7 @@ int meta_db_open(const char *path,
     struct meta_db *db = db_new(path, id);
     int rc;
 
-    if (db == NULL) {
+    if (db == nullptr) {
         errmsg_set(msg, "out of memory");
         return -ENOMEM;
     }
@@ -429,7 +430,8 @@ int meta_db_open(const char *path,
         rc = open_writer(db, cluster, msg);
     }
     if (rc == 0) {
-        rc = meta_sql_open(path, NULL, OTHER_CACHE_KIB, &db->checkpointer, msg);
+        rc = meta_sql_open(path, nullptr, OTHER_CACHE_KIB, &db->checkpointer,
+                           msg);
         (void)sqlite3_busy_timeout(db->checkpointer.handle, CHECKPOINT_BUSY_MS);
     }
     if (rc == 0) {
@@ -439,7 +441,7 @@ int meta_db_open(const char *path,
         rc = meta_db_checkpoint(db);
     }
     if (rc != 0) {
-        if (msg != NULL && msg->text[0] == '\0') {
+        if (msg != nullptr && msg->text[0] == '\0') {
             errmsg_set(msg, "cannot open the metadata database %s: %s", path,
                        err_text(rc));
         }
@@ -452,7 +454,7 @@ int meta_db_open(const char *path,
 
 void meta_db_close(struct meta_db *db)
 {
-    if (db == NULL) {
+    if (db == nullptr) {
         return;
     }
     if (db->in_transaction) {
@@ -483,7 +485,7 @@ void meta_db_observe(struct meta_db *db, const struct meta_observer *observer)
 
 void meta_db_notify_change(const struct meta_db *db, uint64_t ino)
 {
-    if (db->observed != NULL) {
+    if (db->observed != nullptr) {
         db->observer.changes(db->observer.context, db->observed, ino);
     }
 }
@@ -514,8 +516,9 @@ int meta_db_connect(struct meta_db *db,
 {
     int rc = meta_db_flush(db);
 
-    return rc != 0 ? rc
-                   : meta_sql_open(db->path, NULL, cache_kib, ret_sql, NULL);
+    return rc != 0
+               ? rc
+               : meta_sql_open(db->path, nullptr, cache_kib, ret_sql, nullptr);
 }
 
 int meta_db_sync(struct meta_db *db)
@@ -543,7 +546,7 @@ static int checkpoint(struct meta_db *db, int mode, bool *ret_complete)
     int n_pages = 0;
     int n_copied = 0;
     int code =
-        sqlite3_wal_checkpoint_v2(handle, NULL, mode, &n_pages, &n_copied);
+        sqlite3_wal_checkpoint_v2(handle, nullptr, mode, &n_pages, &n_copied);
 
     db->last_checkpointed = atomic_load(&db->n_begun);
     *ret_complete = code == SQLITE_OK && n_pages == n_copied;

@@ -438,8 +438,8 @@ struct meta_db {
 static inline sqlite3_stmt *meta_db_statement(struct meta_db *db,
                                               enum meta_statement statement)
 {
-    return db->dated[statement] != NULL ? db->dated[statement]
-                                        : db->writer.statements[statement];
+    return db->dated[statement] != nullptr ? db->dated[statement]
+                                           : db->writer.statements[statement];
 }
 
 /* Run a statement that returns no rows, with `values` as its parameters. */

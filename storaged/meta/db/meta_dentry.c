@@ -51,7 +51,7 @@ int meta_dentry_insert(struct meta_db *db, const struct meta_dentry *dentry)
 static int keep(struct history *history, const struct meta_dentry *dentry)
 {
     const uint64_t died = history->epoch;
-    sqlite3_stmt *copy = NULL;
+    sqlite3_stmt *copy = nullptr;
     bool is_seen = false;
     int rc =
         history_is_seen(history, dentry->parent, dentry->born, died, &is_seen);

@@ -23,7 +23,7 @@ static void read_row(sqlite3_stmt *row, struct meta_extent *ret_extent)
     ret_extent->object.session = meta_sql_u64(row, 2);
     ret_extent->object.serial = meta_sql_u64(row, 3);
     ret_extent->object_offset = meta_sql_u64(row, 4);
-    ret_extent->data = NULL;
+    ret_extent->data = nullptr;
 }
 
 static int tally_bytes(struct meta_db *db,
@@ -255,8 +255,8 @@ static int insert_rows(struct meta_db *db,
 {
     sqlite3_stmt *statement = meta_db_statement(db, META_EXTENT_INSERT);
     bool is_apart =
-        extent->data != NULL && meta_inline_is_needed(db, extent->length);
-    int rc = extent->data != NULL || extent->offset == 0
+        extent->data != nullptr && meta_inline_is_needed(db, extent->length);
+    int rc = extent->data != nullptr || extent->offset == 0
                  ? history_vacate(&db->history, ino)
                  : 0;
 
@@ -271,7 +271,7 @@ static int insert_rows(struct meta_db *db,
         (void)sqlite3_bind_int64(statement, META_EPOCH_PARAMETER,
                                  (int64_t)born);
     }
-    if (extent->data != NULL && !is_apart) {
+    if (extent->data != nullptr && !is_apart) {
         meta_sql_bind_bytes(statement, 7, extent->data, extent->length);
     }
     rc = meta_sql_run(statement);
@@ -331,8 +331,8 @@ int meta_extent_insert(struct meta_db *db,
     int rc;
 
     assert(extent->length > 0);
-    assert(extent->data == NULL || extent->object.session == 0);
-    if (extent->data != NULL && extent->object.serial == 0 &&
+    assert(extent->data == nullptr || extent->object.session == 0);
+    if (extent->data != nullptr && extent->object.serial == 0 &&
         extent->offset > 0) {
         rc = grow_inline(db, ino, extent);
         if (rc != -ENOENT) {
@@ -388,7 +388,7 @@ static int replace_end(struct meta_db *db,
     rest->length = part.offset - rest->offset;
     part.length -= rest->length;
     part.object_offset += rest->length;
-    if (part.data != NULL) {
+    if (part.data != nullptr) {
         part.data += rest->length;
     }
     if (rc == 0) {
@@ -455,10 +455,10 @@ static int copy_inline(struct meta_db *db,
     uint8_t *copy = malloc(extent->length);
     int rc = 0;
 
-    if (copy == NULL) {
+    if (copy == nullptr) {
         return -ENOMEM;
     }
-    if (bytes != NULL) {
+    if (bytes != nullptr) {
         memcpy(copy, bytes + skip, extent->length);
     } else {
         rc = meta_inline_read(db, ino, extent->offset - skip, skip,

@@ -24,7 +24,7 @@ int meta_feed_read_state(struct meta_sql *sql,
             " coalesce((SELECT f.end - length(records) FROM feed f"
             " ORDER BY f.end LIMIT 1), start),"
             " coalesce((SELECT max(f.end) FROM feed f), start) FROM feed_state",
-            NULL, 0, row);
+            nullptr, 0, row);
     }
     *ret_state = (struct meta_feed_state){ .epoch = (uint64_t)row[0],
                                            .until_ms = row[1],
@@ -39,8 +39,8 @@ int meta_feed_read_state(struct meta_sql *sql,
 
 void meta_feed_close(struct meta_feed *feed)
 {
-    gabion__feed_row__free_unpacked(feed->row, NULL);
-    feed->row = NULL;
+    gabion__feed_row__free_unpacked(feed->row, nullptr);
+    feed->row = nullptr;
 }
 
 int meta_feed_load(struct meta_db *db)
@@ -109,7 +109,7 @@ static int add_client(struct meta_db *db, uint64_t id, uint64_t session)
 {
     Gabion__FeedRow *row = db->feed.row;
     Gabion__FeedClient *client;
-    sqlite3_stmt *hosts = NULL;
+    sqlite3_stmt *hosts = nullptr;
     int rc;
 
     for (size_t i = 0; i < row->n_client; i++) {
@@ -118,7 +118,7 @@ static int add_client(struct meta_db *db, uint64_t id, uint64_t session)
         }
     }
     client = WIRE_ADD(row, client, feed_client);
-    if (client == NULL) {
+    if (client == nullptr) {
         return -ENOMEM;
     }
     client->id = id;
@@ -127,8 +127,8 @@ static int add_client(struct meta_db *db, uint64_t id, uint64_t session)
     SQL_FOR_ROWS (hosts, &rc) {
         const char *host = (const char *)sqlite3_column_text(hosts, 0);
 
-        client->host = strdup(host != NULL ? host : "");
-        rc = client->host != NULL ? 0 : -ENOMEM;
+        client->host = strdup(host != nullptr ? host : "");
+        rc = client->host != nullptr ? 0 : -ENOMEM;
     }
     return rc;
 }
@@ -141,12 +141,12 @@ int meta_feed_add(struct meta_db *db,
     Gabion__FeedRecord *record;
 
     assert(feed->is_on);
-    if (feed->row == NULL) {
+    if (feed->row == nullptr) {
         feed->row = wire_new(&gabion__feed_row__descriptor);
     }
-    record =
-        feed->row != NULL ? WIRE_ADD(feed->row, record, feed_record) : NULL;
-    if (record == NULL) {
+    record = feed->row != nullptr ? WIRE_ADD(feed->row, record, feed_record)
+                                  : nullptr;
+    if (record == nullptr) {
         return -ENOMEM;
     }
     record->client = op->writer != 0 ? op->writer : op->session;
@@ -159,8 +159,8 @@ int meta_feed_add(struct meta_db *db,
 static int insert_row(struct meta_db *db, size_t size)
 {
     uint8_t *packed = malloc(size);
-    sqlite3_stmt *insert = NULL;
-    int rc = packed != NULL
+    sqlite3_stmt *insert = nullptr;
+    int rc = packed != nullptr
                  ? meta_sql_query(&db->writer, "INSERT INTO feed VALUES (?, ?)",
                                   SQL_VALUES(db->feed.state.end), &insert)
                  : -ENOMEM;
@@ -180,7 +180,7 @@ int meta_feed_flush(struct meta_db *db, size_t n_min)
     size_t size;
     int rc;
 
-    if (db->feed.row == NULL || db->feed.row->n_record < n_min) {
+    if (db->feed.row == nullptr || db->feed.row->n_record < n_min) {
         return 0;
     }
     assert(db->feed.is_on);

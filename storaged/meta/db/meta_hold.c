@@ -60,8 +60,9 @@ int meta_hold_is_kept(struct meta_db *db,
                       bool *ret_is_kept)
 {
     const int64_t key[] = { (int64_t)id->session, (int64_t)id->serial };
-    int rc = has_tables(db) ? meta_db_integer(db, META_KEPT_GET, key, 2, NULL)
-                            : -ENOENT;
+    int rc = has_tables(db)
+                 ? meta_db_integer(db, META_KEPT_GET, key, 2, nullptr)
+                 : -ENOENT;
 
     *ret_is_kept = rc == 0;
     return rc == -ENOENT ? 0 : rc;
@@ -95,7 +96,7 @@ static int release_first(struct meta_db *db, int64_t hold)
 static int sweep(struct meta_db *db)
 {
     uint64_t hold = 0;
-    int rc = meta_db_integer(db, META_HOLD_ENDED, NULL, 0, &hold);
+    int rc = meta_db_integer(db, META_HOLD_ENDED, nullptr, 0, &hold);
 
     if (rc != 0) {
         return rc;

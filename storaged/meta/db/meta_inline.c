@@ -49,7 +49,7 @@ int meta_inline_read(struct meta_db *db,
         return rc == -ENOENT ? -EBADMSG : rc;
     }
     bytes = sqlite3_column_blob(row, 0);
-    if (bytes == NULL ||
+    if (bytes == nullptr ||
         (uint64_t)sqlite3_column_bytes(row, 0) < skip + length) {
         rc = -EBADMSG;
     } else {
@@ -84,7 +84,7 @@ int meta_inline_upgrade(struct meta_db *db)
     /* The first extent, the first of the next step, and the length limit. */
     int64_t range[] = { 0, 0, INT64_MAX, INT64_MAX, META_INLINE_IN_ROW_MAX };
     bool is_last;
-    int rc = get_position(db, META_INLINE_UPGRADE_GET, NULL, 0, range);
+    int rc = get_position(db, META_INLINE_UPGRADE_GET, nullptr, 0, range);
 
     if (rc != 0) {
         return rc == -ENOENT ? 0 : rc;
@@ -102,6 +102,6 @@ int meta_inline_upgrade(struct meta_db *db)
     if (rc != 0) {
         return rc;
     }
-    return is_last ? meta_db_run(db, META_INLINE_UPGRADE_END, NULL, 0)
+    return is_last ? meta_db_run(db, META_INLINE_UPGRADE_END, nullptr, 0)
                    : meta_db_run(db, META_INLINE_UPGRADE_PUT, &range[2], 2);
 }

@@ -185,7 +185,7 @@ int meta_inode_get(struct meta_db *db,
     if (ino == 0) {
         return -ENOENT;
     }
-    if (db->observed != NULL) {
+    if (db->observed != nullptr) {
         db->observer.reads(db->observer.context, db->observed, ino);
     }
     rc = load(db, ino);
@@ -199,7 +199,7 @@ int meta_inode_get(struct meta_db *db,
 static struct usage_share usage_of(const struct meta_db *db,
                                    const struct meta_inode *inode)
 {
-    if (inode == NULL || inode->nlink == 0 ||
+    if (inode == nullptr || inode->nlink == 0 ||
         (inode->flags & META_INODE_COUNTED) == 0) {
         return (struct usage_share){ 0 };
     }
@@ -242,11 +242,11 @@ static int recount(struct meta_db *db,
     }
     rc = load(db, ino);
     if (rc == 0 && meta_inode_is_directory(before) &&
-        (after == NULL || after->parent != before->parent)) {
+        (after == nullptr || after->parent != before->parent)) {
         rc = usage_sql_run(&db->usage.sql, USAGE_SHARE_TOUCH,
                            USAGE_VALUES((int64_t)ino));
     }
-    if (rc == 0 && meta_inode_is_directory(before) && after == NULL) {
+    if (rc == 0 && meta_inode_is_directory(before) && after == nullptr) {
         rc = usage_sql_run(&db->usage.sql, USAGE_IN_DELETE,
                            USAGE_VALUES((int64_t)ino));
     }
@@ -289,7 +289,7 @@ int meta_inode_insert(struct meta_db *db, const struct meta_inode *inode)
     *cache_slot(db, inode->ino) = *inode;
     db->counters.n_inodes++;
     history_note_new_inode(&db->history, inode->ino);
-    return count(db, NULL, inode);
+    return count(db, nullptr, inode);
 }
 
 static int keep(struct meta_db *db, uint64_t ino)
@@ -441,7 +441,7 @@ int meta_inode_lease(struct meta_db *db,
 
 int meta_inode_delete(struct meta_db *db, uint64_t ino)
 {
-    int rc = recount(db, ino, NULL);
+    int rc = recount(db, ino, nullptr);
 
     if (rc != 0) {
         return rc;
@@ -476,8 +476,8 @@ Gabion__Attr *meta_inode_attr(const struct meta_inode *inode)
 {
     Gabion__Attr *attr = malloc(sizeof *attr);
 
-    if (attr == NULL) {
-        return NULL;
+    if (attr == nullptr) {
+        return nullptr;
     }
     gabion__attr__init(attr);
     attr->ino = inode->ino;

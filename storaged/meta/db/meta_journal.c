@@ -86,7 +86,7 @@ int meta_journal_list_files(struct meta_db *db,
                             const struct meta_journal *journal,
                             Gabion__JournalMarks *marks)
 {
-    sqlite3_stmt *rows = NULL;
+    sqlite3_stmt *rows = nullptr;
     int rc = meta_sql_query(&db->writer,
                             "SELECT ino, max(last) FROM journal_file" OF_JOURNAL
                             " GROUP BY ino ORDER BY ino",

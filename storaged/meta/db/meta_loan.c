@@ -57,7 +57,7 @@ int meta_loan_refuse(struct meta_db *db, uint32_t owner, uint64_t number)
 int meta_loan_check(struct meta_db *db, uint32_t owner, uint64_t number)
 {
     int rc = meta_db_integer(db, META_LOAN_IS_REFUSED,
-                             SQL_VALUES(owner, number), NULL);
+                             SQL_VALUES(owner, number), nullptr);
 
     return rc == 0 ? -ERR_MUST_COPY : rc == -ENOENT ? 0 : rc;
 }

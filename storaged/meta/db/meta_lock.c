@@ -20,7 +20,7 @@ static uint64_t hash_name(const ProtobufCBinaryData *name)
 static bool is_same_txn(const struct meta_part_id *a,
                         const struct meta_part_id *b)
 {
-    return b != NULL && a->coordinator == b->coordinator &&
+    return b != nullptr && a->coordinator == b->coordinator &&
            a->number == b->number;
 }
 
@@ -94,19 +94,19 @@ int meta_lock_take(struct meta_db *db,
                    const struct meta_part_id *holder)
 {
     sqlite3_stmt *insert = meta_db_statement(db, META_LOCK_INSERT);
-    struct meta_lock lock = { ino, name != NULL ? hash_name(name) : 0,
+    struct meta_lock lock = { ino, name != nullptr ? hash_name(name) : 0,
                               *holder };
     int rc;
 
-    if (is_locked(db, lock.ino, lock.hash, NULL)) {
+    if (is_locked(db, lock.ino, lock.hash, nullptr)) {
         return 0;
     }
     announce(&db->locks);
     meta_db_notify_change(db, ino);
     meta_sql_bind(insert, SQL_VALUES(ino, holder->coordinator, holder->number,
                                      holder->part));
-    meta_sql_bind_bytes(insert, 5, name != NULL ? name->data : NULL,
-                        name != NULL ? name->len : 0);
+    meta_sql_bind_bytes(insert, 5, name != nullptr ? name->data : nullptr,
+                        name != nullptr ? name->len : 0);
     rc = meta_sql_run(insert);
     return rc != 0 ? rc : add(&db->locks, &lock);
 }

@@ -47,7 +47,7 @@ static struct meta_object_change *find_change(
             return change;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* The changes move when their array grows, so the index is rebuilt. */
@@ -70,7 +70,7 @@ int meta_object_tally_find(struct meta_object_tally *tally,
 {
     struct meta_object_change *change = find_change(tally, id);
 
-    if (change == NULL) {
+    if (change == nullptr) {
         if (tally->n == tally->capacity && tally_grow(tally) != 0) {
             return -ENOMEM;
         }
@@ -176,8 +176,8 @@ int meta_object_flush(struct meta_db *db)
     for (size_t i = 0; rc == 0 && i < tally->n; i++) {
         const struct meta_object_change *change = &tally->changes[i];
 
-        rc =
-            change->created != NULL ? insert(db, change) : add_live(db, change);
+        rc = change->created != nullptr ? insert(db, change)
+                                        : add_live(db, change);
         if (rc == 0 && is_borrowed(db, &change->id)) {
             rc = meta_object_forget(db, &change->id);
         } else if (rc == 0 && change->live < 0) {
@@ -213,7 +213,7 @@ static int find(struct meta_db *db,
                 const struct object_id *id)
 {
     return meta_db_integer(db, which, SQL_VALUES(id->session, id->serial),
-                           NULL);
+                           nullptr);
 }
 
 int meta_object_is_known(struct meta_db *db, const struct object_id *id)
@@ -292,7 +292,7 @@ int meta_object_create(struct meta_db *db, const Gabion__ObjectInfo *info)
         return rc;
     }
     change = &db->tally.changes[index];
-    if (change->created != NULL) {
+    if (change->created != nullptr) {
         return is_same(change->created, info) ? 0 : -EINVAL;
     }
     meta_sql_bind(statement, SQL_VALUES(id.session, id.serial));
@@ -315,7 +315,7 @@ bool meta_object_is_garbage(const struct meta_db *db,
 {
     const struct meta_object_change *change = find_change(&db->tally, id);
 
-    assert(change != NULL);
+    assert(change != nullptr);
     return change->is_garbage;
 }
 

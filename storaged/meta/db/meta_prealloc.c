@@ -68,7 +68,7 @@ static int load(struct meta_sql *sql,
                 struct ranges *ret_ranges)
 {
     const struct meta_prealloc_span *span = &inode->preallocated;
-    sqlite3_stmt *row = NULL;
+    sqlite3_stmt *row = nullptr;
     int rc;
 
     ret_ranges->items[0] = (struct range){ span->from, span->to };

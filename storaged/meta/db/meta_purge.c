@@ -17,7 +17,7 @@
 
 bool meta_purge_is_sealing(const Gabion__Annotate *op)
 {
-    return op->ino == META_ROOT_INO && op->set == NULL &&
+    return op->ino == META_ROOT_INO && op->set == nullptr &&
            op->expected.len == sizeof(struct access_key_master) &&
            op->annotation.len == sizeof(struct sealed_master);
 }
@@ -33,7 +33,7 @@ int meta_purge_seal(struct meta_db *db, const Gabion__Annotate *op)
 
     assert(db->in_transaction && meta_purge_is_sealing(op));
     for (size_t i = 0; i < sizeof updates / sizeof *updates && rc == 0; i++) {
-        sqlite3_stmt *update = NULL;
+        sqlite3_stmt *update = nullptr;
 
         rc = meta_sql_query(&db->writer, updates[i], SQL_VALUES(META_ROOT_INO),
                             &update);

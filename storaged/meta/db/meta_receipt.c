@@ -49,7 +49,7 @@ static int add_stored(struct meta_db *db, struct result_key op)
         return rc == -ENOENT ? 0 : rc;
     }
     rc = meta_receipt_add(db, op, result);
-    gabion__op_result__free_unpacked(result, NULL);
+    gabion__op_result__free_unpacked(result, nullptr);
     return rc;
 }
 

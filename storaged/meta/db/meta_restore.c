@@ -179,7 +179,7 @@ static int put_map(struct meta_db *db, const Gabion__ClusterMap *map)
     uint8_t *bytes = malloc(size + 1);
     int rc;
 
-    if (bytes == NULL) {
+    if (bytes == nullptr) {
         return -ENOMEM;
     }
     (void)gabion__cluster_map__pack(map, bytes);
@@ -196,9 +196,9 @@ static int put_kept_until(struct meta_db *db, int64_t kept_until_ns)
     char *sql = sqlite3_mprintf("INSERT OR REPLACE INTO meta VALUES"
                                 " ('kept_until', %lld)",
                                 (long long)kept_until_ns);
-    int code = sql != NULL
-                   ? sqlite3_exec(db->writer.handle, sql, NULL, NULL, NULL)
-                   : SQLITE_NOMEM;
+    int code = sql != nullptr ? sqlite3_exec(db->writer.handle, sql, nullptr,
+                                             nullptr, nullptr)
+                              : SQLITE_NOMEM;
 
     sqlite3_free(sql);
     return meta_sql_errno(code);

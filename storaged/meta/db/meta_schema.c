@@ -504,7 +504,7 @@ static const char *dated_text(const struct meta_db *db,
                " VALUES (?1,?2,?3,?4,?5,?6,?7,?8,?9,?10,?11,?12,?13,?14,?15,"
                "?16,?17,?18,?19,?30)";
     }
-    return epoch > 0 ? dated_texts[statement] : NULL;
+    return epoch > 0 ? dated_texts[statement] : nullptr;
 }
 
 int meta_schema_date(struct meta_db *db)
@@ -516,8 +516,8 @@ int meta_schema_date(struct meta_db *db)
     for (size_t i = 0; rc == 0 && i < META_STATEMENTS; i++) {
         const char *text = dated_text(db, i, epoch);
 
-        if (text != NULL) {
-            rc = meta_sql_query(&db->writer, text, NULL, 0, &db->dated[i]);
+        if (text != nullptr) {
+            rc = meta_sql_query(&db->writer, text, nullptr, 0, &db->dated[i]);
         }
         if (sqlite3_bind_parameter_count(db->dated[i]) ==
             META_EPOCH_PARAMETER) {

@@ -34,12 +34,12 @@ static char *blob_sql(const struct cluster_map *map)
     static const char digits[] = "0123456789abcdef";
     Gabion__ClusterMap *message = cluster_map_encode(map);
     size_t size =
-        message != NULL ? gabion__cluster_map__get_packed_size(message) : 0;
+        message != nullptr ? gabion__cluster_map__get_packed_size(message) : 0;
     uint8_t *bytes = malloc(size + 1);
     char *text = malloc(2 * size + 4);
     char *end = text;
 
-    if (message != NULL && bytes != NULL && text != NULL) {
+    if (message != nullptr && bytes != nullptr && text != nullptr) {
         (void)gabion__cluster_map__pack(message, bytes);
         *end++ = 'x';
         *end++ = '\'';
@@ -51,10 +51,10 @@ static char *blob_sql(const struct cluster_map *map)
         *end = '\0';
     } else {
         free(text);
-        text = NULL;
+        text = nullptr;
     }
     free(bytes);
-    gabion__cluster_map__free_unpacked(message, NULL);
+    gabion__cluster_map__free_unpacked(message, nullptr);
     return text;
 }
 
@@ -66,14 +66,14 @@ static char *map_sql(const struct meta_shard_id *id,
     char *blob;
     char *sql;
 
-    if (id->shard != 0 || map == NULL) {
+    if (id->shard != 0 || map == nullptr) {
         return sqlite3_mprintf("");
     }
     blob = blob_sql(map);
-    sql = blob != NULL
+    sql = blob != nullptr
               ? sqlite3_mprintf("INSERT INTO cluster_map VALUES (1, %lld, %s);",
                                 (long long)map->version, blob)
-              : NULL;
+              : nullptr;
     free(blob);
     return sql;
 }
@@ -97,10 +97,10 @@ int meta_schema_create(const char *path,
         META_APPLICATION_ID, meta_base_schema, META_FORMAT_BASE,
         (long long)cluster, id->shard, id->first_slot, id->last_slot,
         META_ROOT_INO + 1, id->shard == 0, root,
-        first_map != NULL ? first_map : "");
+        first_map != nullptr ? first_map : "");
     int rc = -ENOMEM;
 
-    if (root != NULL && first_map != NULL && sql != NULL) {
+    if (root != nullptr && first_map != nullptr && sql != nullptr) {
         rc = meta_create(path, "metadata database", sql, msg);
     }
     sqlite3_free(sql);
@@ -206,13 +206,13 @@ int meta_schema_check(struct meta_sql *sql,
  * its log, which never has the identity that the table `meta` holds. */
 static int open_immutable(const char *path, sqlite3 **ret_handle)
 {
-    sqlite3_str *uri = sqlite3_str_new(NULL);
+    sqlite3_str *uri = sqlite3_str_new(nullptr);
     char *text;
     int code;
 
     sqlite3_str_appendall(uri, "file:");
     for (const char *c = path; *c != '\0'; c++) {
-        if (strchr("%?#", *c) != NULL) {
+        if (strchr("%?#", *c) != nullptr) {
             sqlite3_str_appendf(uri, "%%%02x", (unsigned)(unsigned char)*c);
         } else {
             sqlite3_str_appendchar(uri, 1, *c);
@@ -220,12 +220,12 @@ static int open_immutable(const char *path, sqlite3 **ret_handle)
     }
     sqlite3_str_appendall(uri, "?immutable=1");
     text = sqlite3_str_finish(uri);
-    if (text == NULL) {
+    if (text == nullptr) {
         return -ENOMEM;
     }
     code = sqlite3_open_v2(
         text, ret_handle,
-        SQLITE_OPEN_READONLY | SQLITE_OPEN_URI | SQLITE_OPEN_NOMUTEX, NULL);
+        SQLITE_OPEN_READONLY | SQLITE_OPEN_URI | SQLITE_OPEN_NOMUTEX, nullptr);
     sqlite3_free(text);
     return meta_sql_errno(code);
 }

@@ -11,16 +11,17 @@ static int run(struct meta_db *db,
                uint64_t *ret_value)
 {
     sqlite3 *handle = db->writer.handle;
-    sqlite3_stmt *statement = NULL;
-    int rc = sqlite3_prepare_v2(handle, text, -1, &statement, NULL);
+    sqlite3_stmt *statement = nullptr;
+    int rc = sqlite3_prepare_v2(handle, text, -1, &statement, nullptr);
 
     if (rc != SQLITE_OK) {
         return meta_sql_fail(handle, rc);
     }
     meta_sql_bind(statement, parameters,
                   (size_t)sqlite3_bind_parameter_count(statement));
-    rc = ret_value != NULL ? meta_sql_row(statement) : meta_sql_run(statement);
-    if (rc == 0 && ret_value != NULL) {
+    rc = ret_value != nullptr ? meta_sql_row(statement)
+                              : meta_sql_run(statement);
+    if (rc == 0 && ret_value != nullptr) {
         *ret_value = meta_sql_u64(statement, 0);
     }
     (void)sqlite3_finalize(statement);
@@ -35,7 +36,7 @@ int meta_session_rows_set_idle(struct meta_db *db,
                is_idle ? "INSERT OR REPLACE INTO meta(key, value)"
                          " VALUES ('idle:' || ?1, ?1)"
                        : "DELETE FROM meta WHERE key = 'idle:' || ?1",
-               (int64_t[2]){ (int64_t)session }, NULL);
+               (int64_t[2]){ (int64_t)session }, nullptr);
 }
 
 int meta_session_rows_put_nonce(struct meta_db *db,
@@ -45,7 +46,7 @@ int meta_session_rows_put_nonce(struct meta_db *db,
     return run(db,
                "INSERT OR REPLACE INTO meta(key, value)"
                " VALUES ('nonce:' || ?1, ?2)",
-               (int64_t[2]){ (int64_t)session, (int64_t)nonce }, NULL);
+               (int64_t[2]){ (int64_t)session, (int64_t)nonce }, nullptr);
 }
 
 int meta_session_rows_find_nonce(struct meta_db *db,
@@ -87,7 +88,7 @@ int meta_session_rows_set_dormant(struct meta_db *db,
                      " VALUES ('dormant:' || ?1, ?2)"
                    : "DELETE FROM meta WHERE key = 'dormant:' || ?1",
         (int64_t[2]){ (int64_t)session, (int64_t)db->counters.next_orphan },
-        NULL);
+        nullptr);
 }
 
 int meta_session_rows_check_dormant(struct meta_db *db, uint64_t session)
@@ -105,5 +106,5 @@ int meta_session_rows_delete(struct meta_db *db, uint64_t session)
                "DELETE FROM meta WHERE key IN"
                " ('idle:' || ?1, 'nonce:' || ?1, 'closes:' || ?1,"
                " 'dormant:' || ?1)",
-               (int64_t[2]){ (int64_t)session }, NULL);
+               (int64_t[2]){ (int64_t)session }, nullptr);
 }

@@ -10,7 +10,8 @@ static int prepare(struct meta_sql *sql,
                    const char *text,
                    sqlite3_stmt **ret_statement)
 {
-    int code = sqlite3_prepare_v2(sql->handle, text, -1, ret_statement, NULL);
+    int code =
+        sqlite3_prepare_v2(sql->handle, text, -1, ret_statement, nullptr);
 
     return code == SQLITE_OK ? 0 : meta_sql_fail(sql->handle, code);
 }
@@ -53,7 +54,7 @@ int meta_slots_read(sqlite3_stmt *query,
 
 int meta_slots_read_state(struct meta_sql *sql, Gabion__SlotState **ret_state)
 {
-    sqlite3_stmt *row = NULL;
+    sqlite3_stmt *row = nullptr;
     int rc = prepare(
         sql, "SELECT (SELECT value FROM meta WHERE key = 'slot_state')", &row);
 
@@ -62,9 +63,9 @@ int meta_slots_read_state(struct meta_sql *sql, Gabion__SlotState **ret_state)
     }
     if (rc == 0) {
         *ret_state = gabion__slot_state__unpack(
-            NULL, (size_t)sqlite3_column_bytes(row, 0),
+            nullptr, (size_t)sqlite3_column_bytes(row, 0),
             sqlite3_column_blob(row, 0));
-        rc = *ret_state != NULL ? 0 : -EBADMSG;
+        rc = *ret_state != nullptr ? 0 : -EBADMSG;
     }
     (void)sqlite3_finalize(row);
     return rc;
@@ -87,8 +88,8 @@ static void remember(struct meta_db *db, const Gabion__SlotState *state)
 
 int meta_slots_load(struct meta_db *db)
 {
-    Gabion__SlotState *state = NULL;
-    sqlite3_stmt *query = NULL;
+    Gabion__SlotState *state = nullptr;
+    sqlite3_stmt *query = nullptr;
     int rc = prepare(&db->writer, META_SLOTS_QUERY, &query);
 
     if (rc == 0) {
@@ -100,7 +101,7 @@ int meta_slots_load(struct meta_db *db)
     }
     if (rc == 0) {
         remember(db, state);
-        gabion__slot_state__free_unpacked(state, NULL);
+        gabion__slot_state__free_unpacked(state, nullptr);
     }
     return rc;
 }
@@ -108,8 +109,8 @@ int meta_slots_load(struct meta_db *db)
 static int write_rows(struct meta_db *db, const Gabion__SlotState *state)
 {
     uint8_t *packed = malloc(gabion__slot_state__get_packed_size(state));
-    sqlite3_stmt *put = NULL;
-    int rc = packed != NULL ? 0 : -ENOMEM;
+    sqlite3_stmt *put = nullptr;
+    int rc = packed != nullptr ? 0 : -ENOMEM;
 
     if (rc == 0) {
         rc = prepare(&db->writer,
@@ -153,12 +154,12 @@ bool meta_slots_is_moving(const struct meta_db *db)
 
 int meta_slots_check_idle(struct meta_sql *sql)
 {
-    Gabion__SlotState *state = NULL;
+    Gabion__SlotState *state = nullptr;
     int rc = meta_slots_read_state(sql, &state);
 
     if (rc == 0 && state->phase != GABION__SLOT_PHASE__SLOTS_IDLE) {
         rc = -EBUSY;
     }
-    gabion__slot_state__free_unpacked(state, NULL);
+    gabion__slot_state__free_unpacked(state, nullptr);
     return rc;
 }

@@ -93,7 +93,7 @@ int meta_xattr_delete(struct meta_db *db,
 int meta_xattr_delete_all(struct meta_db *db, uint64_t ino)
 {
     const int64_t key[] = { (int64_t)ino };
-    int rc = keep(db, ino, NULL);
+    int rc = keep(db, ino, nullptr);
 
     if (rc == 0) {
         rc = meta_db_run(db, META_XATTR_DELETE_ALL, key, 1);

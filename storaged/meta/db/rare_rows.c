@@ -13,9 +13,9 @@ static const char *const queries[RARE_KINDS] = {
 
 int rare_rows_check(struct rare_rows *rows, enum rare_kind kind)
 {
-    if (rows->sql != NULL && rows->presence[kind] == RARE_UNKNOWN) {
+    if (rows->sql != nullptr && rows->presence[kind] == RARE_UNKNOWN) {
         int64_t unused;
-        int rc = meta_sql_fetch(rows->sql, queries[kind], NULL, 0, &unused);
+        int rc = meta_sql_fetch(rows->sql, queries[kind], nullptr, 0, &unused);
 
         if (rc != 0 && rc != -ENOENT) {
             return rc;

@@ -11,7 +11,7 @@
 void recent_objects_init(struct recent_objects *recent)
 {
     *recent = (struct recent_objects){ .complete_ms = clock_mono_ms() };
-    (void)pthread_mutex_init(&recent->lock, NULL);
+    (void)pthread_mutex_init(&recent->lock, nullptr);
 }
 
 void recent_objects_close(struct recent_objects *recent)
@@ -57,7 +57,7 @@ static int list_locked(const struct recent_objects *recent,
         return -ERANGE;
     }
     ids = calloc(n_entries + 1, sizeof *ids);
-    if (ids == NULL) {
+    if (ids == nullptr) {
         return -ENOMEM;
     }
     for (size_t i = 0; i < n_entries; i++) {

@@ -23,7 +23,7 @@ static const struct pending_result *find_pending(
     struct result_key key)
 {
     for (struct hash_link *link = hash_table_find(&table->index, hash_key(key));
-         link != NULL; link = hash_table_find_next(link)) {
+         link != nullptr; link = hash_table_find_next(link)) {
         const struct pending_result *row =
             HASH_ENTRY(link, struct pending_result, link);
 
@@ -31,7 +31,7 @@ static const struct pending_result *find_pending(
             return row;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 void result_table_init(struct result_table *table, struct meta_sql *sql)
@@ -44,8 +44,8 @@ void result_table_discard(struct result_table *table)
 {
     struct pending_result *next;
 
-    for (struct pending_result *row = TAILQ_FIRST(&table->pending); row != NULL;
-         row = next) {
+    for (struct pending_result *row = TAILQ_FIRST(&table->pending);
+         row != nullptr; row = next) {
         next = TAILQ_NEXT(row, order);
         free(row);
     }
@@ -57,7 +57,7 @@ static int get_stored(struct result_table *table,
                       struct result_key key,
                       Gabion__OpResult **ret_result)
 {
-    sqlite3_stmt *row = NULL;
+    sqlite3_stmt *row = nullptr;
     int rc = meta_sql_query(
         table->sql,
         "SELECT result FROM result WHERE session = ?1 AND sequence = ?2",
@@ -70,10 +70,10 @@ static int get_stored(struct result_table *table,
         return rc;
     }
     *ret_result =
-        gabion__op_result__unpack(NULL, (size_t)sqlite3_column_bytes(row, 0),
+        gabion__op_result__unpack(nullptr, (size_t)sqlite3_column_bytes(row, 0),
                                   sqlite3_column_blob(row, 0));
     (void)sqlite3_reset(row);
-    return *ret_result != NULL ? 0 : -EBADMSG;
+    return *ret_result != nullptr ? 0 : -EBADMSG;
 }
 
 int result_table_get(struct result_table *table,
@@ -82,11 +82,11 @@ int result_table_get(struct result_table *table,
 {
     const struct pending_result *row = find_pending(table, key);
 
-    if (row == NULL) {
+    if (row == nullptr) {
         return get_stored(table, key, ret_result);
     }
-    *ret_result = gabion__op_result__unpack(NULL, row->size, row->packed);
-    return *ret_result != NULL ? 0 : -ENOMEM;
+    *ret_result = gabion__op_result__unpack(nullptr, row->size, row->packed);
+    return *ret_result != nullptr ? 0 : -ENOMEM;
 }
 
 int result_table_add(struct result_table *table,
@@ -97,7 +97,7 @@ int result_table_add(struct result_table *table,
     size_t size = gabion__op_result__get_packed_size(result);
     struct pending_result *row = malloc(sizeof *row + size);
 
-    if (row == NULL) {
+    if (row == nullptr) {
         return -ENOMEM;
     }
     *row = (struct pending_result){ .key = key, .acked = acked, .size = size };
@@ -113,8 +113,8 @@ int result_table_trim(struct result_table *table, struct result_key last)
 {
     struct pending_result *next;
 
-    for (struct pending_result *row = TAILQ_FIRST(&table->pending); row != NULL;
-         row = next) {
+    for (struct pending_result *row = TAILQ_FIRST(&table->pending);
+         row != nullptr; row = next) {
         next = TAILQ_NEXT(row, order);
         if (row->key.session == last.session &&
             (int64_t)row->key.sequence <= (int64_t)last.sequence) {
@@ -131,14 +131,14 @@ int result_table_trim(struct result_table *table, struct result_key last)
 
 int result_table_flush(struct result_table *table)
 {
-    sqlite3_stmt *insert = NULL;
+    sqlite3_stmt *insert = nullptr;
     int rc = meta_sql_query(table->sql,
                             "INSERT INTO result(session, sequence, acked,"
                             " result) VALUES (?1, ?2, ?3, ?4)",
-                            NULL, 0, &insert);
+                            nullptr, 0, &insert);
 
     for (const struct pending_result *row = TAILQ_FIRST(&table->pending);
-         rc == 0 && row != NULL; row = TAILQ_NEXT(row, order)) {
+         rc == 0 && row != nullptr; row = TAILQ_NEXT(row, order)) {
         meta_sql_bind(insert, SQL_VALUES(row->key.session, row->key.sequence,
                                          row->acked));
         meta_sql_bind_bytes(insert, 4, row->packed, row->size);

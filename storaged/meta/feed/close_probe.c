@@ -48,7 +48,7 @@ static int read_unheld(struct meta_reader *reader,
                        const Gabion__HeartbeatRequest *request,
                        struct question *question)
 {
-    sqlite3_stmt *rows = NULL;
+    sqlite3_stmt *rows = nullptr;
     int rc =
         meta_sql_query(&reader->sql,
                        "SELECT ino, version, NOT will_report FROM feed_writer"
@@ -86,7 +86,7 @@ static void take_answer(struct close_probe *probe,
     struct question *question = find_open_locked(probe, request->session);
     size_t n = 0;
 
-    if (question == NULL || request->serial != question->serial + 1) {
+    if (question == nullptr || request->serial != question->serial + 1) {
         return;
     }
     for (size_t i = 0; i < question->n; i++) {
@@ -124,7 +124,7 @@ static size_t ask(struct close_probe *probe,
     struct question *earlier = find_open_locked(probe, question->session);
     size_t n = 0;
 
-    if (earlier != NULL) {
+    if (earlier != nullptr) {
         add_unchanged(question, earlier);
         LIST_REMOVE(earlier, link);
         free(earlier);
@@ -149,12 +149,13 @@ size_t close_probe_heartbeat(struct close_probe *probe,
     struct shard *shard = probe->job.shard;
     struct question *question;
 
-    if (request->known != NULL) {
+    if (request->known != nullptr) {
         take_answer(probe, request);
         return 0;
     }
-    question = feed_service_is_on(shard) ? calloc(1, sizeof *question) : NULL;
-    if (question == NULL) {
+    question =
+        feed_service_is_on(shard) ? calloc(1, sizeof *question) : nullptr;
+    if (question == nullptr) {
         return 0;
     }
     question->session = request->session;
@@ -203,7 +204,7 @@ static int64_t lead(void *context)
     struct question *question;
 
     while ((question = take_finished(probe, clock_mono_ms() - ANSWER_MS)) !=
-           NULL) {
+           nullptr) {
         int rc = question->is_answered && question->n > 0
                      ? confirm(probe, question)
                      : 0;
@@ -222,7 +223,7 @@ static void drop_all(struct close_probe *probe)
 {
     struct question *question;
 
-    while ((question = take_finished(probe, INT64_MAX)) != NULL) {
+    while ((question = take_finished(probe, INT64_MAX)) != nullptr) {
         free(question);
     }
 }
@@ -237,7 +238,7 @@ static int init_job(void *state)
 {
     struct close_probe *probe = state;
 
-    (void)pthread_mutex_init(&probe->lock, NULL);
+    (void)pthread_mutex_init(&probe->lock, nullptr);
     LIST_INIT(&probe->questions);
     return 0;
 }

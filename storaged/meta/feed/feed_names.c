@@ -66,10 +66,10 @@ static Gabion__FeedName *find_open(const struct search *search, uint64_t ino)
     const uint64_t *found =
         SEARCH(search->inos, search->reply->n_name, by_u64, ino);
     Gabion__FeedName *name =
-        found != NULL ? search->reply->name[found - search->inos] : NULL;
+        found != nullptr ? search->reply->name[found - search->inos] : nullptr;
 
-    assert(name == NULL || name->ino == ino);
-    return name != NULL && is_open(name) ? name : NULL;
+    assert(name == nullptr || name->ino == ino);
+    return name != nullptr && is_open(name) ? name : nullptr;
 }
 
 static void set_parent(const struct search *search,
@@ -88,7 +88,7 @@ static struct others *others_of(const struct search *search, uint64_t ino)
     const uint64_t *found =
         SEARCH(search->inos, search->reply->n_name, by_u64, ino);
 
-    assert(found != NULL);
+    assert(found != nullptr);
     return &search->others[found - search->inos];
 }
 
@@ -139,7 +139,7 @@ static int take_gain(const struct search *search,
     struct others *others;
     int rc;
 
-    if (name == NULL || name->parent == 0) {
+    if (name == nullptr || name->parent == 0) {
         return 0;
     }
     others = others_of(search, name->ino);
@@ -182,12 +182,12 @@ static bool may_have_answer(const struct search *search,
     for (size_t i = 0; i + sizeof ino < size; i++) {
         if (bytes[i] == OLD_INO_TAG || bytes[i] == INO_TAG) {
             memcpy(&ino, &bytes[i + 1], sizeof ino);
-            if (find_open(search, le64toh(ino)) != NULL) {
+            if (find_open(search, le64toh(ino)) != nullptr) {
                 return true;
             }
         }
     }
-    return memmem(bytes, size, SLOTS_TAG, strlen(SLOTS_TAG)) != NULL;
+    return memmem(bytes, size, SLOTS_TAG, strlen(SLOTS_TAG)) != nullptr;
 }
 
 static int take_arrival(Gabion__ReadFeedNamesReply *reply,
@@ -197,7 +197,7 @@ static int take_arrival(Gabion__ReadFeedNamesReply *reply,
 
     if (rc == 0) {
         reply->arrival[reply->n_arrival++] = *record;
-        *record = NULL;
+        *record = nullptr;
     }
     return rc;
 }
@@ -207,7 +207,8 @@ static int take_loss(const struct search *search,
 {
     Gabion__FeedName *name = find_open(search, record->old_ino);
 
-    if (name == NULL || (name->parent != 0 && name->parent != record->parent) ||
+    if (name == nullptr ||
+        (name->parent != 0 && name->parent != record->parent) ||
         loses_other(search, record)) {
         return 0;
     }
@@ -230,8 +231,8 @@ static int search_row(const struct search *search,
     if (!may_have_answer(search, bytes, size)) {
         return 0;
     }
-    row = gabion__feed_row__unpack(NULL, size, bytes);
-    if (row == NULL) {
+    row = gabion__feed_row__unpack(nullptr, size, bytes);
+    if (row == nullptr) {
         return -EBADMSG;
     }
     for (size_t i = 0; rc == 0 && i < row->n_record; i++) {
@@ -250,14 +251,14 @@ static int search_row(const struct search *search,
             rc = take_gain(search, row->record[at]);
         }
     }
-    gabion__feed_row__free_unpacked(row, NULL);
+    gabion__feed_row__free_unpacked(row, nullptr);
     return rc;
 }
 
 static int search_feed(const struct search *search,
                        const Gabion__ReadFeedNamesRequest *request)
 {
-    sqlite3_stmt *rows = NULL;
+    sqlite3_stmt *rows = nullptr;
     int rc = meta_sql_query(
         &search->reader->sql,
         request->looks_back ? "SELECT * FROM feed WHERE feed.end BETWEEN ? + 1 "
@@ -311,7 +312,7 @@ static int find_parent(const struct search *search, Gabion__FeedName *name)
 static bool is_sibling(const Gabion__FeedName *name,
                        const Gabion__FeedName *other)
 {
-    return name != NULL && is_open(name) && name->parent == other->parent &&
+    return name != nullptr && is_open(name) && name->parent == other->parent &&
            name->below == other->below;
 }
 
@@ -320,7 +321,7 @@ static int take_entry(const struct search *search,
                       Gabion__FeedName *name,
                       sqlite3_stmt *entry)
 {
-    sqlite3_stmt *link = NULL;
+    sqlite3_stmt *link = nullptr;
     int rc = meta_sql_query(
         &search->reader->sql,
         "SELECT 1 FROM link WHERE ino = ? AND parent = ? AND name = ?",
@@ -341,7 +342,7 @@ static int search_directory(struct search *search, size_t first)
     const Gabion__ReadFeedNamesReply *reply = search->reply;
     const Gabion__FeedName model = *reply->name[first];
     uint64_t below = model.below != 0 ? model.below : INT64_MAX;
-    sqlite3_stmt *rows = NULL;
+    sqlite3_stmt *rows = nullptr;
     size_t n_open = 0;
     int rc = meta_sql_query(&search->reader->sql,
                             "SELECT cookie, ino, name FROM dentry WHERE"
@@ -504,7 +505,7 @@ static int add_question(struct search *search, const Gabion__FeedName *question)
         return -EINVAL;
     }
     name = WIRE_ADD(search->reply, name, feed_name);
-    if (name == NULL) {
+    if (name == nullptr) {
         return -ENOMEM;
     }
     search->inos[i] = name->ino = question->ino;
@@ -528,14 +529,14 @@ int feed_read_names(struct meta_reader *reader,
     assert(reply->n_name == 0);
     search.others = calloc(MIN(request->n_name, FEED_INODES_MAX) + 1,
                            sizeof *search.others);
-    if (search.others == NULL) {
+    if (search.others == nullptr) {
         return -ENOMEM;
     }
     for (size_t i = 0; rc == 0 && i < request->n_name; i++) {
         rc = add_question(&search, request->name[i]);
     }
     if (rc == 0) {
-        rc = meta_reader_run(reader, fill_names, NULL, request, &search);
+        rc = meta_reader_run(reader, fill_names, nullptr, request, &search);
     }
     for (size_t i = 0; i < reply->n_name; i++) {
         const Gabion__FeedName *name = reply->name[i];

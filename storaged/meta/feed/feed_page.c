@@ -53,7 +53,7 @@ static int take_record(struct page *page, Gabion__FeedRecord **record)
         return -ENOMEM;
     }
     reply->record[reply->n_record++] = *record;
-    *record = NULL;
+    *record = nullptr;
     return 0;
 }
 
@@ -72,7 +72,7 @@ static int take_client(Gabion__ReadFeedReply *reply,
         return -ENOMEM;
     }
     reply->client[reply->n_client++] = *client;
-    *client = NULL;
+    *client = nullptr;
     return 0;
 }
 
@@ -82,10 +82,10 @@ static int take_row(struct page *page, sqlite3_stmt *rows)
     const size_t size = (size_t)sqlite3_column_bytes(rows, 1);
     const uint64_t start = end - size;
     Gabion__FeedRow *row =
-        gabion__feed_row__unpack(NULL, size, sqlite3_column_blob(rows, 1));
+        gabion__feed_row__unpack(nullptr, size, sqlite3_column_blob(rows, 1));
     int rc = 0;
 
-    if (row == NULL) {
+    if (row == nullptr) {
         return -EBADMSG;
     }
     for (uint64_t i = page->reply->next->offset - start;
@@ -98,7 +98,7 @@ static int take_row(struct page *page, sqlite3_stmt *rows)
         rc = take_client(page->reply, &row->client[i]);
     }
     page->reply->next->offset = end;
-    gabion__feed_row__free_unpacked(row, NULL);
+    gabion__feed_row__free_unpacked(row, nullptr);
     return rc;
 }
 
@@ -110,7 +110,7 @@ static int fill_page(struct meta_reader *reader,
     struct page *page = page_ptr;
     const struct meta_feed_state *state = &page->state;
     Gabion__FeedPosition *next = page->reply->next;
-    sqlite3_stmt *rows = NULL;
+    sqlite3_stmt *rows = nullptr;
     uint64_t offset;
     int rc = feed_read_state(reader, &page->state);
 
@@ -119,7 +119,7 @@ static int fill_page(struct meta_reader *reader,
     }
     next->epoch = state->epoch;
     next->offset = state->end;
-    if (from == NULL) {
+    if (from == nullptr) {
         return 0;
     }
     offset = from->epoch != 0 ? from->offset : state->start;
@@ -149,9 +149,9 @@ int feed_read_page(struct meta_reader *reader,
 {
     struct page page = { .scope = scope, .reply = reply };
 
-    assert(reply->next == NULL && reply->n_record == 0);
+    assert(reply->next == nullptr && reply->n_record == 0);
     reply->next = wire_new(&gabion__feed_position__descriptor);
-    return reply->next != NULL
-               ? meta_reader_run(reader, fill_page, NULL, from, &page)
+    return reply->next != nullptr
+               ? meta_reader_run(reader, fill_page, nullptr, from, &page)
                : -ENOMEM;
 }

@@ -144,7 +144,7 @@ static void take_polls(struct feed_service *service)
         const Gabion__ReadFeedRequest *request = message_of(taken.rpc);
         struct poll poll = { taken.rpc, GABION__FEED_POSITION__INIT, 0 };
 
-        if (request->from != NULL) {
+        if (request->from != nullptr) {
             poll.from = *request->from;
             poll.deadline_ms =
                 taken.arrived_ms + MIN(request->wait_ms, WAIT_MS_MAX);
@@ -176,11 +176,11 @@ static void send_page(const struct shard_jobs *host,
         .map_version = page->map_version,
     };
 
-    if (request->from != NULL && page->n_record == 0 && !page->has_gap) {
-        rpc_reply(poll->rpc, &page->base, NULL, 0, 0);
+    if (request->from != nullptr && page->n_record == 0 && !page->has_gap) {
+        rpc_reply(poll->rpc, &page->base, nullptr, 0, 0);
     } else if (request->wait_ms > 0 && poll->from.epoch == page->next->epoch &&
                host->is_recalling(host->context)) {
-        rpc_reply(poll->rpc, &notice.base, NULL, 0, 0);
+        rpc_reply(poll->rpc, &notice.base, nullptr, 0, 0);
     } else {
         host->reply_after_recalls(host->context, poll->rpc, &page->base);
     }
@@ -197,27 +197,28 @@ static bool serve_poll(const struct feed_service *service,
     Gabion__ReadFeedReply *reply;
     int rc;
 
-    assert(is_due || request->from != NULL);
+    assert(is_due || request->from != nullptr);
     if (!is_due && poll->from.epoch == service->state.epoch &&
         poll->from.offset == service->state.end) {
         return false;
     }
     reply = wire_new(&gabion__read_feed_reply__descriptor);
-    rc = reply != NULL
+    rc = reply != nullptr
              ? SHARD_QUERY(service->job.shard, feed_read_page, &scope,
-                           request->from != NULL ? &poll->from : NULL, reply)
+                           request->from != nullptr ? &poll->from : nullptr,
+                           reply)
              : -ENOMEM;
     is_due = is_due || rc != 0 || reply->n_record > 0 || reply->has_gap ||
              reply->has_more;
     if (rc != 0) {
-        meta_reply_result(poll->rpc, service->job.shard, rc, NULL);
+        meta_reply_result(poll->rpc, service->job.shard, rc, nullptr);
     } else if (is_due) {
         reply->map_version = map->version;
         send_page(service->job.host, poll, reply);
     } else {
         poll->from = *reply->next;
     }
-    gabion__read_feed_reply__free_unpacked(reply, NULL);
+    gabion__read_feed_reply__free_unpacked(reply, nullptr);
     return is_due;
 }
 
@@ -284,17 +285,17 @@ static int64_t serve_names(void *context)
         const struct feed_scope scope = { map, request->realm };
         Gabion__ReadFeedNamesReply *reply =
             wire_new(&gabion__read_feed_names_reply__descriptor);
-        int rc = reply != NULL
+        int rc = reply != nullptr
                      ? SHARD_QUERY(service->job.shard, feed_read_names, &scope,
                                    request, reply)
                      : -ENOMEM;
 
         if (rc == 0) {
-            rpc_reply(taken.rpc, &reply->base, NULL, 0, 0);
+            rpc_reply(taken.rpc, &reply->base, nullptr, 0, 0);
         } else {
-            meta_reply_result(taken.rpc, service->job.shard, rc, NULL);
+            meta_reply_result(taken.rpc, service->job.shard, rc, nullptr);
         }
-        gabion__read_feed_names_reply__free_unpacked(reply, NULL);
+        gabion__read_feed_names_reply__free_unpacked(reply, nullptr);
         cluster_map_unref(map);
     }
     return WORKER_NO_TIMER;
@@ -310,7 +311,7 @@ void feed_service_serve(struct feed_service *service, struct rpc_request *rpc)
     int rc = job->host->term != 0 ? shard_job_enqueue(job, rpc) : -EREMCHG;
 
     if (rc != 0) {
-        meta_reply_result(rpc, job->shard, rc, NULL);
+        meta_reply_result(rpc, job->shard, rc, nullptr);
     }
 }
 
@@ -329,9 +330,9 @@ void feed_service_applied(struct feed_service *service)
 bool feed_service_is_on(struct shard *shard)
 {
     const struct meta_db *db = shard_hold(shard);
-    bool is_on = db != NULL && meta_feed_is_on(db);
+    bool is_on = db != nullptr && meta_feed_is_on(db);
 
-    if (db != NULL) {
+    if (db != nullptr) {
         shard_release(shard);
     }
     return is_on;

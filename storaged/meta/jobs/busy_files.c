@@ -23,10 +23,11 @@ static void add(struct busy_files *files,
                 const struct meta_rewrite_item *note,
                 int64_t now_ms)
 {
-    struct busy_file *file =
-        files->by_ino.n_entries < BUSY_FILES_MAX ? malloc(sizeof *file) : NULL;
+    struct busy_file *file = files->by_ino.n_entries < BUSY_FILES_MAX
+                                 ? malloc(sizeof *file)
+                                 : nullptr;
 
-    if (file != NULL) {
+    if (file != nullptr) {
         *file = (struct busy_file){ .since_ms = now_ms,
                                     .size = note->size,
                                     .sweep_offset = UINT64_MAX,
@@ -42,7 +43,7 @@ bool busy_files_track(struct busy_files *files,
 {
     struct busy_file *file = find(files, note->ino);
 
-    if (file == NULL) {
+    if (file == nullptr) {
         add(files, note, now_ms);
         return false;
     }
@@ -87,7 +88,7 @@ void busy_files_advance(struct busy_files *files,
 {
     struct busy_file *file = find(files, note->ino);
 
-    if (file != NULL && note->size > META_FRAGMENT_MAX) {
+    if (file != nullptr && note->size > META_FRAGMENT_MAX) {
         file->offset = note->size - META_FRAGMENT_MAX;
     }
 }
@@ -96,9 +97,9 @@ uint64_t *busy_files_sweep(struct busy_files *files, uint64_t ino)
 {
     struct busy_file *file = find(files, ino);
 
-    return file != NULL && file->sweep_offset != UINT64_MAX
+    return file != nullptr && file->sweep_offset != UINT64_MAX
                ? &file->sweep_offset
-               : NULL;
+               : nullptr;
 }
 
 void busy_files_end_scan(struct busy_files *files)

@@ -131,7 +131,7 @@ static bool is_stopping(void *context)
 
 static bool may_work(struct cleaner *cleaner)
 {
-    return cleaner->mover.copier != NULL && quiet_ms(cleaner) > 0 &&
+    return cleaner->mover.copier != nullptr && quiet_ms(cleaner) > 0 &&
            !is_stopping(cleaner);
 }
 
@@ -271,7 +271,7 @@ static int empty(struct cleaner *cleaner,
 
     *ret_n = 0;
     cleaner->plan = malloc(sizeof *cleaner->plan);
-    if (cleaner->plan == NULL) {
+    if (cleaner->plan == nullptr) {
         return -ENOMEM;
     }
     while (rc == 0 && *ret_n < n) {
@@ -289,7 +289,7 @@ static int empty(struct cleaner *cleaner,
         }
     }
     free(cleaner->plan);
-    cleaner->plan = NULL;
+    cleaner->plan = nullptr;
     return rc;
 }
 
@@ -650,7 +650,7 @@ static struct need answer(struct cleaner *cleaner)
         /* Without a worth, this keeps no shard from being asked to clean. */
         reply.is_cleaning |=
             reply.worth == 0 && clock_mono_ms() < cleaner->move_until_ms;
-        rpc_reply(taken[i].rpc, &reply.base, NULL, 0, 0);
+        rpc_reply(taken[i].rpc, &reply.base, nullptr, 0, 0);
     }
     return need;
 }
@@ -664,9 +664,9 @@ void cleaner_serve(struct cleaner *cleaner, struct rpc_request *rpc)
     (void)pthread_mutex_unlock(&cleaner->job.lock);
     if (reply.is_cleaning) {
         reply.worth = MAX(reply.worth, 1);
-        rpc_reply(rpc, &reply.base, NULL, 0, 0);
+        rpc_reply(rpc, &reply.base, nullptr, 0, 0);
     } else if (shard_job_enqueue(&cleaner->job, rpc) != 0) {
-        meta_reply_error(rpc, EBUSY, NULL);
+        meta_reply_error(rpc, EBUSY, nullptr);
     }
 }
 
@@ -697,7 +697,7 @@ static int64_t cleaner_step(void *context)
     }
     set_cleaning(cleaner, false);
     cluster_map_unref(cleaner->map);
-    cleaner->map = NULL;
+    cleaner->map = nullptr;
     now_ms = clock_mono_ms();
     return MAX(cleaner->look_ms - now_ms, 0);
 }

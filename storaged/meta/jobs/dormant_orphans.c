@@ -63,14 +63,14 @@ static void claim_ended(const struct shard_job *job,
         return;
     }
     ids = calloc(list->n_mount + 1, sizeof *ids);
-    if (ids != NULL) {
+    if (ids != nullptr) {
         for (size_t i = 0; i < list->n_mount; i++) {
             ids[i] = list->mount[i]->session;
         }
         sessions_claim_others(job->host->sessions, ids, list->n_mount);
     }
     free(ids);
-    gabion__list_mounts_reply__free_unpacked(list, NULL);
+    gabion__list_mounts_reply__free_unpacked(list, nullptr);
 }
 
 /* One query at a time, because the reaper also has to expire sessions. */

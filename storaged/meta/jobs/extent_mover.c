@@ -52,7 +52,7 @@ static int choose_key(const struct extent_mover *mover,
                       const struct objio_policy *policy,
                       struct object_id *id)
 {
-    struct object_writer *writer = NULL;
+    struct object_writer *writer = nullptr;
     int rc = object_writer_new(object_copier_objio(mover->copier), policy, id,
                                &writer);
 
@@ -148,7 +148,7 @@ static size_t add_pieces(struct moves *moves,
 
 static bool is_pack(const struct rewrite_plan *plan)
 {
-    return plan->pieces[0].data != NULL;
+    return plan->pieces[0].data != nullptr;
 }
 
 static void add_packed(struct moves *moves, const struct rewrite_plan *plan)
@@ -202,15 +202,15 @@ static int commit(const struct extent_mover *mover,
     uint8_t id[OBJECT_ID_SIZE];
     int rc;
 
-    if (moves == NULL) {
+    if (moves == nullptr) {
         return -ENOMEM;
     }
-    if (set != NULL && is_pack(&set->ranges)) {
+    if (set != nullptr && is_pack(&set->ranges)) {
         add_packed(moves, &set->ranges);
         body.n_packed = set->ranges.n;
         body.packed = moves->packed_pointers;
         body.policy = set->ranges.file_policy;
-    } else if (set != NULL) {
+    } else if (set != nullptr) {
         body.n_piece = set->n_extents > 0 ? add_pieces(moves, set, first) : 0;
         body.has_offsets = true;
         add_sharing(mover, set, &target, moves, &body);
@@ -248,7 +248,7 @@ static void discard(const struct extent_mover *mover,
     int rc =
         worker_is_stopping(&mover->job->worker) || mover->job->host->term == 0
             ? 0
-            : commit(mover, (struct move_target){ .object = info }, NULL, 0);
+            : commit(mover, (struct move_target){ .object = info }, nullptr, 0);
 
     (void)rc;
 }
@@ -272,7 +272,7 @@ int extent_mover_take_over(const struct extent_mover *mover)
            shard_feature_level(mover->shard) >= FEATURE_LEVEL_DORMANCY) {
         rc = SHARD_QUERY(mover->shard, meta_read_claim, id->serial, id);
         if (rc == 0) {
-            rc = commit(mover, target, NULL, 0);
+            rc = commit(mover, target, nullptr, 0);
             rc = rc == -EINVAL || rc == -ESTALE ? 0 : rc;
         }
     }
@@ -360,7 +360,7 @@ int extent_mover_run(const struct extent_mover *mover,
                      bool empties)
 {
     struct cluster_map *map = shard_job_map(mover->job);
-    struct move_set *set = NULL;
+    struct move_set *set = nullptr;
     struct move_target target = { .is_known = false };
     int rc = SHARD_QUERY(mover->shard, move_set_new, plan, &map->policy, &set);
 

@@ -77,7 +77,7 @@ static int query_shard(const struct shard_job *job,
 
     while (rc == 0 && index < batch->n) {
         const struct object_id *first = &batch->victims[index]->object.id;
-        Gabion__ReadAccountsReply *page = NULL;
+        Gabion__ReadAccountsReply *page = nullptr;
 
         rc = CALL_READ_ACCOUNTS(TO_LEADER(job->host->rpc, map, .shard = shard,
                                           .timeout_ms = CALL_MS,
@@ -90,7 +90,7 @@ static int query_shard(const struct shard_job *job,
 
             rc = next > index ? 0 : -EPROTO;
             index = next;
-            gabion__read_accounts_reply__free_unpacked(page, NULL);
+            gabion__read_accounts_reply__free_unpacked(page, nullptr);
         }
     }
     return rc;

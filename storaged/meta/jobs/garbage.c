@@ -174,8 +174,9 @@ static struct target *target_at(struct garbage *garbage,
     object_id_decode(object->object, &id);
     assert(place < placement_n_listed(map->placement, &id));
     node = cluster_map_node(map, placement_nodes(map->placement, &id)[place]);
-    return node == NULL || node->is_dead ? NULL
-                                         : &garbage->targets[node - map->nodes];
+    return node == nullptr || node->is_dead
+               ? nullptr
+               : &garbage->targets[node - map->nodes];
 }
 
 /* ------------------------------------------------------- waiting objects */
@@ -296,7 +297,7 @@ static bool list_objects(struct garbage *garbage)
             struct target *target =
                 target_at(garbage, &garbage->objects[i], place);
 
-            if (target != NULL && target->retry_ms == 0 &&
+            if (target != nullptr && target->retry_ms == 0 &&
                 (garbage->answered[i] & 1u << place) == 0) {
                 target->objects[target->n_objects++] = (ProtobufCBinaryData){
                     .len = sizeof garbage->objects[i].object,
@@ -380,7 +381,7 @@ static bool note_answers(struct garbage *garbage, size_t i)
         const struct target *target =
             target_at(garbage, &garbage->objects[i], place);
 
-        if (target == NULL ||
+        if (target == nullptr ||
             (target->n_objects > 0 && target->retry_ms == 0)) {
             garbage->answered[i] |= 1u << place;
         }
@@ -481,7 +482,7 @@ static int read_portion(struct garbage *garbage, struct shard_job_round *round)
         return rc;
     }
     if (garbage->n_objects < GARBAGE_BATCH) {
-        return shard_job_round_advance(round, NULL);
+        return shard_job_round_advance(round, nullptr);
     }
     object_id_decode(garbage->objects[GARBAGE_BATCH - 1].object, &last);
     return shard_job_round_advance(round, &last);
@@ -495,14 +496,14 @@ static int make_targets(struct garbage *garbage,
 {
     const struct cluster_map *old = garbage->map;
     struct target *targets = calloc(map->n_nodes, sizeof *targets);
-    int rc = targets != NULL ? 0 : -ENOMEM;
+    int rc = targets != nullptr ? 0 : -ENOMEM;
 
     for (size_t i = 0; i < map->n_nodes && rc == 0; i++) {
         const struct cluster_node *before =
-            old == NULL ? NULL : cluster_map_node(old, map->nodes[i].id);
+            old == nullptr ? nullptr : cluster_map_node(old, map->nodes[i].id);
 
         targets[i].garbage = garbage;
-        if (before != NULL) {
+        if (before != nullptr) {
             const struct target *known = &garbage->targets[before - old->nodes];
 
             targets[i].retry_ms = known->retry_ms;
@@ -524,14 +525,14 @@ static int make_targets(struct garbage *garbage,
 static int follow_map(struct garbage *garbage)
 {
     struct cluster_map *map = shard_job_map(&garbage->job);
-    struct target *targets = NULL;
+    struct target *targets = nullptr;
     int rc = 0;
 
     assert(garbage->n_calls == 0 && garbage->next.n == 0);
-    if (garbage->map == NULL || map->version != garbage->map->version) {
+    if (garbage->map == nullptr || map->version != garbage->map->version) {
         rc = make_targets(garbage, map, &targets);
     }
-    if (targets == NULL) {
+    if (targets == nullptr) {
         cluster_map_unref(map);
         return rc;
     }
@@ -600,7 +601,7 @@ static bool should_gather(struct garbage *garbage)
     const struct deletion_window *window = garbage->job.host->deletions;
     uint64_t total = 0;
 
-    if (garbage->n_objects == GARBAGE_BATCH || window == NULL ||
+    if (garbage->n_objects == GARBAGE_BATCH || window == nullptr ||
         is_urged(garbage) || !deletion_window_is_useful(window)) {
         garbage->gather = (struct garbage_gather){ 0 };
         return false;
@@ -721,8 +722,8 @@ static bool has_garbage(const struct garbage *garbage)
 {
     struct meta_garbage first;
     size_t n = 0;
-    int rc =
-        SHARD_QUERY(garbage->job.shard, meta_read_garbage, NULL, 1, &first, &n);
+    int rc = SHARD_QUERY(garbage->job.shard, meta_read_garbage, nullptr, 1,
+                         &first, &n);
 
     return rc == 0 && n > 0;
 }
@@ -779,7 +780,7 @@ static void close_job(void *state)
     struct garbage *garbage = state;
 
     assert(garbage->n_calls == 0);
-    if (garbage->queue != NULL) {
+    if (garbage->queue != nullptr) {
         rpc_queue_free(garbage->queue);
     }
     free(garbage->waiting.items);

@@ -10,7 +10,7 @@
 void heal_inbox_init(struct heal_inbox *inbox)
 {
     *inbox = (struct heal_inbox){ .has_gaps = false };
-    (void)pthread_mutex_init(&inbox->lock, NULL);
+    (void)pthread_mutex_init(&inbox->lock, nullptr);
 }
 
 void heal_inbox_close(struct heal_inbox *inbox)
@@ -108,7 +108,7 @@ void heal_inbox_retry(struct heal_inbox *inbox,
         const struct heal_node *node =
             heal_nodes_find(nodes, inbox->silent.nodes[i]);
 
-        if (node == NULL || node->back_off_ms == 0 ||
+        if (node == nullptr || node->back_off_ms == 0 ||
             (has_round_ended && !heal_node_is_unreachable(node))) {
             inbox->has_gaps = true;
         }
@@ -163,7 +163,8 @@ static int assess_all_marked(struct shard *shard,
         struct meta_stored_object stored[HEAL_BATCH];
 
         rc = SHARD_QUERY(shard, meta_read_repairs, round.next_mark,
-                         last.mark != 0 ? &last : NULL, HEAL_BATCH, stored, &n);
+                         last.mark != 0 ? &last : nullptr, HEAL_BATCH, stored,
+                         &n);
         if (rc != 0) {
             return rc;
         }

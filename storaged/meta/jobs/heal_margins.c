@@ -94,7 +94,7 @@ static void add_located(struct survey *survey, const struct heal_object *object)
             add_holder(survey, holder_of(object, i));
         }
     }
-    for (uint32_t i = 0; partial != NULL && i < partial->n_holders; i++) {
+    for (uint32_t i = 0; partial != nullptr && i < partial->n_holders; i++) {
         add_holder(survey, partial->holders[i]);
     }
 }
@@ -123,7 +123,7 @@ void heal_margins_set_map(struct heal_margins *margins,
     struct discounted discounted = { .n = 0 };
 
     LOCK_GUARD(&margins->lock);
-    for (size_t i = 0; map != NULL && i < map->n_nodes; i++) {
+    for (size_t i = 0; map != nullptr && i < map->n_nodes; i++) {
         const struct cluster_node *node = &map->nodes[i];
 
         if (node->is_dead && node->is_draining && dead.n < DISCOUNTED_MAX) {
@@ -191,7 +191,7 @@ static uint32_t *copy_ids(const uint32_t *ids, size_t n)
 {
     uint32_t *copy = calloc(n + 1, sizeof *copy);
 
-    return copy != NULL && n > 0 ? memcpy(copy, ids, n * sizeof *ids) : copy;
+    return copy != nullptr && n > 0 ? memcpy(copy, ids, n * sizeof *ids) : copy;
 }
 
 /* Append a copy of `group`. Errors: -ENOMEM */
@@ -199,16 +199,16 @@ static int append_group(Gabion__ShardStatsReply *reply,
                         const Gabion__MarginGroup *group)
 {
     int rc = ARRAY_GROW(&reply->margin_group, reply->n_margin_group);
-    Gabion__MarginGroup *copy = rc == 0 ? malloc(sizeof *copy) : NULL;
+    Gabion__MarginGroup *copy = rc == 0 ? malloc(sizeof *copy) : nullptr;
 
-    if (copy == NULL) {
+    if (copy == nullptr) {
         return -ENOMEM;
     }
     *copy = *group;
     copy->lacking = copy_ids(group->lacking, group->n_lacking);
     copy->holder = copy_ids(group->holder, group->n_holder);
     reply->margin_group[reply->n_margin_group++] = copy;
-    return copy->lacking != NULL && copy->holder != NULL ? 0 : -ENOMEM;
+    return copy->lacking != nullptr && copy->holder != nullptr ? 0 : -ENOMEM;
 }
 
 /* List the assigned nodes that the object's writer has skipped. Lists none if
@@ -277,7 +277,7 @@ void heal_margins_report(struct heal_margins *margins,
     reply->discounted_node =
         copy_ids(margins->discounted.nodes, margins->discounted.n);
     reply->n_discounted_node =
-        reply->discounted_node != NULL ? margins->discounted.n : 0;
+        reply->discounted_node != nullptr ? margins->discounted.n : 0;
     (void)pthread_mutex_unlock(&margins->lock);
     if (survey.margin == INT32_MAX && reply->n_repair > OBJECTS_MAX) {
         reply->salvages = reply->n_lost > 0;
@@ -299,7 +299,7 @@ void heal_margins_report(struct heal_margins *margins,
     }
     while (rc != 0 && reply->n_margin_group > 0) {
         gabion__margin_group__free_unpacked(
-            reply->margin_group[--reply->n_margin_group], NULL);
+            reply->margin_group[--reply->n_margin_group], nullptr);
     }
 }
 
@@ -309,10 +309,10 @@ int heal_margins_new(struct heal_margins **ret_margins)
 {
     struct heal_margins *margins = calloc(1, sizeof *margins);
 
-    if (margins == NULL) {
+    if (margins == nullptr) {
         return -ENOMEM;
     }
-    (void)pthread_mutex_init(&margins->lock, NULL);
+    (void)pthread_mutex_init(&margins->lock, nullptr);
     begin_survey(&margins->last, 0);
     *ret_margins = margins;
     return 0;
@@ -320,7 +320,7 @@ int heal_margins_new(struct heal_margins **ret_margins)
 
 void heal_margins_free(struct heal_margins *margins)
 {
-    if (margins != NULL) {
+    if (margins != nullptr) {
         (void)pthread_mutex_destroy(&margins->lock);
         free(margins);
     }

@@ -24,7 +24,7 @@ int heal_nodes_new(struct rpc_client *rpc, struct heal_nodes **ret_nodes)
     struct heal_nodes *nodes = calloc(1, sizeof *nodes);
     int rc;
 
-    if (nodes == NULL) {
+    if (nodes == nullptr) {
         return -ENOMEM;
     }
     nodes->rpc = rpc;
@@ -39,7 +39,7 @@ int heal_nodes_new(struct rpc_client *rpc, struct heal_nodes **ret_nodes)
 
 void heal_nodes_free(struct heal_nodes *nodes)
 {
-    if (nodes == NULL) {
+    if (nodes == nullptr) {
         return;
     }
     rpc_queue_free(nodes->queue);
@@ -50,7 +50,7 @@ void heal_nodes_free(struct heal_nodes *nodes)
 int heal_nodes_set_map(struct heal_nodes *nodes, const struct cluster_map *map)
 {
     struct heal_node *all = calloc(map->n_nodes, sizeof *all);
-    int rc = all != NULL ? 0 : -ENOMEM;
+    int rc = all != nullptr ? 0 : -ENOMEM;
 
     assert(nodes->n_calls == 0);
     for (size_t i = 0; i < map->n_nodes && rc == 0; i++) {
@@ -58,7 +58,7 @@ int heal_nodes_set_map(struct heal_nodes *nodes, const struct cluster_map *map)
 
         all[i].id = map->nodes[i].id;
         all[i].nodes = nodes;
-        if (old != NULL) {
+        if (old != nullptr) {
             all[i].retry_ms = old->retry_ms;
             all[i].back_off_ms = old->back_off_ms;
             all[i].is_busy = old->is_busy;
@@ -98,8 +98,8 @@ bool heal_node_is_ready(const struct heal_node *node)
 
 bool heal_node_is_unreachable(const struct heal_node *node)
 {
-    return node == NULL || (!node->is_busy && node->retry_ms != 0 &&
-                            clock_mono_ms() < node->retry_ms);
+    return node == nullptr || (!node->is_busy && node->retry_ms != 0 &&
+                               clock_mono_ms() < node->retry_ms);
 }
 
 bool heal_node_is_slow(const struct heal_node *node)

@@ -50,7 +50,7 @@ static bool is_slower(const struct cluster_map *map,
 {
     const struct cluster_node *node = cluster_map_node(map, id);
 
-    return node != NULL && !node->is_dead && !node->is_draining &&
+    return node != nullptr && !node->is_dead && !node->is_draining &&
            node->disk_class != DISK_CLASS_ANY && node->disk_class < disk_class;
 }
 

@@ -39,9 +39,10 @@ static int publish_verified(struct healer *healer, bool has_ended)
     Gabion__MarkObjects *update =
         heal_verify_get_update(healer->verify, has_ended);
 
-    return update != NULL ? shard_run_op(healer->job.shard,
-                                         GABION__OP__BODY_MARK_OBJECTS, update)
-                          : 0;
+    return update != nullptr
+               ? shard_run_op(healer->job.shard, GABION__OP__BODY_MARK_OBJECTS,
+                              update)
+               : 0;
 }
 
 static int read_batch(struct healer *healer,
@@ -53,7 +54,7 @@ static int read_batch(struct healer *healer,
     int rc;
 
     *ret_n = 0;
-    if (pass->recent.ids != NULL) {
+    if (pass->recent.ids != nullptr) {
         return SHARD_QUERY(shard, meta_read_listed_objects, &pass->recent,
                            HEAL_BATCH, ret_stored, ret_n);
     }
@@ -66,7 +67,8 @@ static int read_batch(struct healer *healer,
         return rc;
     }
     return shard_job_round_advance(
-        &pass->round, *ret_n == HEAL_BATCH ? &ret_stored[*ret_n - 1].id : NULL);
+        &pass->round,
+        *ret_n == HEAL_BATCH ? &ret_stored[*ret_n - 1].id : nullptr);
 }
 
 /* Scan the next batch. `*ret_done`: no objects were left. */

@@ -43,7 +43,7 @@ static struct verified find_verified_locked(const struct heal_verify *verify,
     const struct verified *found = SEARCH(verify->verified, verify->n_verified,
                                           by_verified_node, .node = node);
 
-    return found != NULL ? *found : (struct verified){ .node = node };
+    return found != nullptr ? *found : (struct verified){ .node = node };
 }
 
 /* The verified instance of a node; its `instance` is 0 if there is none. */
@@ -163,9 +163,9 @@ void heal_verify_skip(struct heal_verify *verify,
     for (uint32_t i = 0; i < EC_BLOCKS_MAX; i++) {
         struct tracked *tracked = (object->no_reply & 1u << i) != 0
                                       ? find_tracked(verify, object->list[i])
-                                      : NULL;
+                                      : nullptr;
 
-        if (tracked != NULL) {
+        if (tracked != nullptr) {
             tracked->covered = 0;
             instance_poll_expire(verify->poll, tracked->node);
         }
@@ -224,7 +224,7 @@ Gabion__MarkObjects *heal_verify_get_update(struct heal_verify *verify,
                 &tracked->published;
         }
     }
-    return is_news && verify->news.n_verified > 0 ? &verify->news : NULL;
+    return is_news && verify->news.n_verified > 0 ? &verify->news : nullptr;
 }
 
 /* ------------------------------------------------------------ the replicas */
@@ -239,7 +239,7 @@ void heal_verify_apply(struct heal_verify *verify,
     }
     list = calloc(op->n_verified, sizeof *list);
     LOCK_GUARD(&verify->lock);
-    for (size_t i = 0; list != NULL && i < op->n_verified; i++) {
+    for (size_t i = 0; list != nullptr && i < op->n_verified; i++) {
         list[i] = find_verified_locked(verify, op->verified[i]->node);
         if (list[i].instance != op->verified[i]->instance) {
             list[i].instance = op->verified[i]->instance;
@@ -248,7 +248,7 @@ void heal_verify_apply(struct heal_verify *verify,
     }
     free(verify->verified);
     verify->verified = list;
-    verify->n_verified = list != NULL ? op->n_verified : 0;
+    verify->n_verified = list != nullptr ? op->n_verified : 0;
     SORT(verify->verified, verify->n_verified, by_verified_node);
 }
 
@@ -261,7 +261,7 @@ uint64_t *heal_verify_list(struct heal_verify *verify,
     LOCK_GUARD(&verify->lock);
     instances = calloc(verify->n_verified + 1, sizeof *instances);
     *ret_n = 0;
-    for (size_t i = 0; instances != NULL && i < verify->n_verified; i++) {
+    for (size_t i = 0; instances != nullptr && i < verify->n_verified; i++) {
         if (!heal_inbox_is_silent(inbox, verify->verified[i].node)) {
             instances[(*ret_n)++] = verify->verified[i].instance;
         }
@@ -279,7 +279,7 @@ int heal_verify_set_map(struct heal_verify *verify,
         calloc(map->n_nodes, sizeof(Gabion__NodeInstance *));
     int rc = -ENOMEM;
 
-    if (tracked != NULL && pointers != NULL) {
+    if (tracked != nullptr && pointers != nullptr) {
         rc = instance_poll_set_map(verify->poll, map);
     }
     if (rc != 0) {
@@ -302,19 +302,19 @@ int heal_verify_new(struct instance_poll *poll, struct heal_verify **ret_verify)
 {
     struct heal_verify *verify = calloc(1, sizeof *verify);
 
-    if (verify == NULL) {
+    if (verify == nullptr) {
         return -ENOMEM;
     }
     verify->poll = poll;
     gabion__mark_objects__init(&verify->news);
-    (void)pthread_mutex_init(&verify->lock, NULL);
+    (void)pthread_mutex_init(&verify->lock, nullptr);
     *ret_verify = verify;
     return 0;
 }
 
 void heal_verify_free(struct heal_verify *verify)
 {
-    if (verify == NULL) {
+    if (verify == nullptr) {
         return;
     }
     free(verify->news.verified);

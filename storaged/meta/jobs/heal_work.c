@@ -79,9 +79,9 @@ static int32_t margin_with(const struct heal_object *object, uint32_t assumed)
 {
     const struct heal_partial *partial = object->partial;
     uint32_t whole = object->home | object->found | assumed;
-    int32_t n = partial != NULL ? INT32_MAX : __builtin_popcount(whole);
+    int32_t n = partial != nullptr ? INT32_MAX : __builtin_popcount(whole);
 
-    for (uint32_t i = 0; partial != NULL && i < partial->n_stripes; i++) {
+    for (uint32_t i = 0; partial != nullptr && i < partial->n_stripes; i++) {
         n = MIN(n, __builtin_popcount(whole | partial->stripes[i].found));
     }
     return n - (int32_t)object->stored.k;
@@ -133,7 +133,7 @@ static uint32_t find_restorable(const struct heal_object *object,
     const struct heal_partial *partial = object->partial;
     uint32_t blocks = can_rebuild(object, assumed) ? UINT32_MAX : object->found;
 
-    for (uint32_t i = 0; partial != NULL && i < partial->n_stripes; i++) {
+    for (uint32_t i = 0; partial != nullptr && i < partial->n_stripes; i++) {
         if (can_rebuild(object, assumed | partial->stripes[i].found)) {
             blocks |= ~partial->stripes[i].home;
         }
@@ -289,10 +289,10 @@ static int note_partial(const struct heal_work *work,
         block->n_stripes != howmany(n_stripes, 64)) {
         return -EPROTO;
     }
-    if (partial == NULL) {
+    if (partial == nullptr) {
         partial =
             calloc(1, sizeof *partial + n_stripes * sizeof *partial->stripes);
-        if (partial == NULL) {
+        if (partial == nullptr) {
             return -ENOMEM;
         }
         partial->n_stripes = n_stripes;
@@ -407,7 +407,7 @@ static bool is_refused_as_outdated(const struct heal_work *work,
     for (size_t i = 0; i < n; i++) {
         is_refused |= nodes[i].stale_map_ms != 0;
     }
-    return is_refused && work->is_outdated != NULL &&
+    return is_refused && work->is_outdated != nullptr &&
            work->is_outdated(work->context);
 }
 
@@ -480,7 +480,7 @@ void heal_work_clear(struct heal_work *work)
 {
     for (size_t i = 0; i < HEAL_BATCH; i++) {
         free(work->objects[i].partial);
-        work->objects[i].partial = NULL;
+        work->objects[i].partial = nullptr;
     }
 }
 
@@ -503,7 +503,7 @@ int heal_work_locate(struct heal_work *work, bool sync)
         }
     }
     work->scope = HEAL_HOMES;
-    rc = work->choose_lists != NULL ? work->choose_lists(work->context) : 0;
+    rc = work->choose_lists != nullptr ? work->choose_lists(work->context) : 0;
     if (rc == 0) {
         rc = check_nodes(work, sync);
     }
@@ -575,7 +575,7 @@ static void list_skipped(const struct heal_object *object,
 
     assert(object->sources[block->index] == 0);
     block->skipped = calloc(n_words, sizeof *block->skipped);
-    if (block->skipped == NULL) {
+    if (block->skipped == nullptr) {
         return;
     }
     block->n_skipped = n_words;
@@ -597,7 +597,7 @@ static void add_block(struct batch *batch,
     batch->blocks[i].object = to_wire(object, &batch->objects[i]);
     batch->blocks[i].index = index;
     batch->blocks[i].source = object->sources[index];
-    if (object->partial != NULL && object->sources[index] == 0) {
+    if (object->partial != nullptr && object->sources[index] == 0) {
         list_skipped(object, &batch->blocks[i]);
     }
     batch->pointers[i] = &batch->blocks[i];

@@ -60,7 +60,7 @@ void healer_connect(struct healer *healer, struct worker *listener)
 
 static void wake_listener(struct healer *healer)
 {
-    if (healer->listener != NULL) {
+    if (healer->listener != nullptr) {
         worker_wake(healer->listener);
     }
 }
@@ -72,7 +72,7 @@ static bool has_new_death(const struct cluster_map *old,
         const struct cluster_node *node =
             cluster_map_node(old, new->nodes[i].id);
 
-        if (new->nodes[i].is_dead && node != NULL && !node->is_dead) {
+        if (new->nodes[i].is_dead && node != nullptr && !node->is_dead) {
             return true;
         }
     }
@@ -332,8 +332,9 @@ static int read_marked(struct healer *healer,
     struct meta_stored_object stored[HEAL_BATCH];
     uint64_t bytes = 0;
     size_t n = 0;
-    int rc = SHARD_QUERY(healer->job.shard, meta_read_repairs, round->next_mark,
-                         last->mark != 0 ? last : NULL, HEAL_BATCH, stored, &n);
+    int rc =
+        SHARD_QUERY(healer->job.shard, meta_read_repairs, round->next_mark,
+                    last->mark != 0 ? last : nullptr, HEAL_BATCH, stored, &n);
 
     work->n = 0;
     *ret_n = 0;
@@ -504,7 +505,7 @@ static int64_t follow(void *context)
     heal_inbox_discard(&healer->inbox);
     heal_reports_clear(&healer->urgent);
     heal_margins_reset(healer->margins);
-    heal_margins_set_map(healer->margins, NULL);
+    heal_margins_set_map(healer->margins, nullptr);
     return WORKER_NO_TIMER;
 }
 

@@ -47,12 +47,13 @@ static Gabion__CommitWrites *new_commit(size_t n_extents)
     Gabion__FileWrite *file = malloc(sizeof *file);
     Gabion__Extent **extents = calloc(n_extents + 1, sizeof(Gabion__Extent *));
 
-    if (commit == NULL || files == NULL || file == NULL || extents == NULL) {
+    if (commit == nullptr || files == nullptr || file == nullptr ||
+        extents == nullptr) {
         free(commit);
         free(files);
         free(file);
         free(extents);
-        return NULL;
+        return nullptr;
     }
     gabion__commit_writes__init(commit);
     gabion__file_write__init(file);
@@ -115,7 +116,7 @@ static int find_layout(struct meta_reader *reader,
             return 0;
         }
         is_end = layout->end || layout->n_extent == 0;
-        gabion__get_layout_reply__free_unpacked(layout, NULL);
+        gabion__get_layout_reply__free_unpacked(layout, nullptr);
     }
     return -ENOENT;
 }
@@ -126,7 +127,7 @@ int inline_copy_make(struct meta_reader *reader,
                      uint64_t *offset,
                      Gabion__CommitWrites **ret_commit)
 {
-    Gabion__GetLayoutReply *layout = NULL;
+    Gabion__GetLayoutReply *layout = nullptr;
     Gabion__CommitWrites *commit;
     int rc = find_layout(reader, note, offset, &layout);
 
@@ -134,15 +135,15 @@ int inline_copy_make(struct meta_reader *reader,
         return rc;
     }
     commit = new_commit(layout->n_extent);
-    if (commit != NULL) {
+    if (commit != nullptr) {
         commit->file[0]->ino = note->ino;
         commit->file[0]->is_copy = true;
         commit->file[0]->known_version = layout->attr->data_version;
         rc = take_extents(note, keys, layout, commit->file[0]);
     }
-    gabion__get_layout_reply__free_unpacked(layout, NULL);
-    if (commit == NULL || rc != 0) {
-        gabion__commit_writes__free_unpacked(commit, NULL);
+    gabion__get_layout_reply__free_unpacked(layout, nullptr);
+    if (commit == nullptr || rc != 0) {
+        gabion__commit_writes__free_unpacked(commit, nullptr);
         return rc != 0 ? rc : -ENOMEM;
     }
     *ret_commit = commit;

@@ -246,7 +246,7 @@ struct polled_instance instance_poll_get(struct instance_poll *poll,
     LOCK_GUARD(&poll->lock);
     found = heal_nodes_find(poll->nodes, node);
     /* A node in backoff has failed its last query. */
-    if (found != NULL && found->retry_ms == 0) {
+    if (found != nullptr && found->retry_ms == 0) {
         size_t n;
         const struct polled_node *polled =
             &poll->results[found - heal_nodes_all(poll->nodes, &n)];
@@ -294,7 +294,7 @@ static int set_map_locked(struct instance_poll *poll,
     int rc;
 
     cancel_locked(poll, !poll->is_large);
-    rc = results != NULL ? heal_nodes_set_map(poll->nodes, map) : -ENOMEM;
+    rc = results != nullptr ? heal_nodes_set_map(poll->nodes, map) : -ENOMEM;
     if (rc != 0) {
         free(results);
         return rc;
@@ -320,20 +320,20 @@ int instance_poll_set_map(struct instance_poll *poll,
 int instance_poll_new(struct rpc_client *rpc, struct instance_poll **ret_poll)
 {
     struct instance_poll *poll = calloc(1, sizeof *poll);
-    int rc = poll != NULL ? heal_nodes_new(rpc, &poll->nodes) : -ENOMEM;
+    int rc = poll != nullptr ? heal_nodes_new(rpc, &poll->nodes) : -ENOMEM;
 
     if (rc != 0) {
         free(poll);
         return rc;
     }
-    (void)pthread_mutex_init(&poll->lock, NULL);
+    (void)pthread_mutex_init(&poll->lock, nullptr);
     *ret_poll = poll;
     return 0;
 }
 
 void instance_poll_free(struct instance_poll *poll)
 {
-    if (poll == NULL) {
+    if (poll == nullptr) {
         return;
     }
     heal_nodes_cancel(poll->nodes);

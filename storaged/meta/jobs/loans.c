@@ -131,7 +131,7 @@ static int run_pass(struct pass *pass)
         }
         if (rc == 0) {
             rc = shard_job_round_advance(&round,
-                                         n == BATCH ? &after.object : NULL);
+                                         n == BATCH ? &after.object : nullptr);
         }
     }
     return rc;
@@ -148,7 +148,7 @@ static void run_and_schedule(struct loans_schedule *schedule,
     int64_t end_ms;
     int rc = -ENOMEM;
 
-    if (pass != NULL) {
+    if (pass != nullptr) {
         pass->shard = shard;
         pass->query = query;
         pass->n_listed = pass->n_ended = pass->n_young = 0;

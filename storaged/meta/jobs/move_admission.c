@@ -38,7 +38,7 @@ struct sample {
 void move_figures_init(struct move_figures *figures)
 {
     *figures = (struct move_figures){ 0 };
-    (void)pthread_mutex_init(&figures->lock, NULL);
+    (void)pthread_mutex_init(&figures->lock, nullptr);
 }
 
 void move_figures_close(struct move_figures *figures)
@@ -134,7 +134,7 @@ static const struct cluster_node *find_living(const struct cluster_map *map,
 {
     const struct cluster_node *node = cluster_map_node(map, id);
 
-    return node != NULL && !node->is_dead ? node : NULL;
+    return node != nullptr && !node->is_dead ? node : nullptr;
 }
 
 /* Replace `*node`, of which the id is set, by a recent figure if there is one.
@@ -187,10 +187,10 @@ static struct sample take_sample(const struct move_admission *admission)
         const struct cluster_node *node = find_living(admission->map, list[i]);
         struct node_space figure = { .node = list[i] };
 
-        if (node == NULL || (i >= policy->k + policy->m &&
-                             (sample.n + queried.n >= SAMPLE_MAX ||
-                              (policy->disk_class != DISK_CLASS_ANY &&
-                               policy->disk_class != node->disk_class)))) {
+        if (node == nullptr || (i >= policy->k + policy->m &&
+                                (sample.n + queried.n >= SAMPLE_MAX ||
+                                 (policy->disk_class != DISK_CLASS_ANY &&
+                                  policy->disk_class != node->disk_class)))) {
             continue;
         }
         if (recall(admission->figures, &figure)) {
@@ -221,8 +221,8 @@ static int count_nodes(const struct cluster_map *map,
     int n = 0;
 
     for (uint32_t i = 0; i < placement_n_listed(map->placement, id); i++) {
-        n += find_living(map, list[i]) != NULL;
-        for (uint32_t j = 0; sample != NULL && j < sample->n; j++) {
+        n += find_living(map, list[i]) != nullptr;
+        for (uint32_t j = 0; sample != nullptr && j < sample->n; j++) {
             n -= sample->nodes[j].node == list[i] && !sample->nodes[j].is_known;
         }
     }
@@ -263,7 +263,7 @@ static uint32_t choose_min_write(const struct move_admission *admission,
         may_lower &= admission->set->sources[i].object.k >= policy->k;
     }
     if (may_lower && !admission->needs_all) {
-        n_least = MIN(n_least, policy->k + find_margin(admission, NULL));
+        n_least = MIN(n_least, policy->k + find_margin(admission, nullptr));
     }
     return MAX(n_least,
                policy->k + MIN(policy->m, find_margin(admission, sample)));

@@ -195,7 +195,7 @@ static bool is_planned(const struct builder *builder,
                        const struct meta_piece *piece)
 {
     return SEARCH(builder->owners, builder->n_pieces, by_owner,
-                  .died = piece->died, .ino = piece->ino) != NULL;
+                  .died = piece->died, .ino = piece->ino) != nullptr;
 }
 
 static void visit(void *context, const struct meta_use *use)
@@ -363,11 +363,11 @@ int move_set_new(struct meta_reader *reader,
     int rc = -ENOMEM;
 
     assert(plan->n > 0 && plan->n <= REWRITE_PIECES_MAX);
-    if (set != NULL && builder != NULL) {
+    if (set != nullptr && builder != nullptr) {
         set->ranges = *plan;
         builder->set = set;
         builder->defaults = defaults;
-        rc = plan->pieces[0].data != NULL ? 0 : build(reader, builder);
+        rc = plan->pieces[0].data != nullptr ? 0 : build(reader, builder);
     }
     free(builder);
     if (rc != 0) {
@@ -387,7 +387,8 @@ int move_set_new_bare(struct meta_reader *reader,
 {
     struct move_set *set = calloc(1, sizeof *set);
     struct meta_piece all;
-    int rc = set != NULL ? meta_read_object_piece(reader, id, &all) : -ENOMEM;
+    int rc =
+        set != nullptr ? meta_read_object_piece(reader, id, &all) : -ENOMEM;
 
     if (rc == 0) {
         set->ranges.policy = *policy;
@@ -472,7 +473,7 @@ int move_set_new_whole(struct meta_reader *reader,
     int rc;
 
     assert(n > 0 && n <= REWRITE_PIECES_MAX);
-    if (builder == NULL) {
+    if (builder == nullptr) {
         return -ENOMEM;
     }
     builder->defaults = defaults;
@@ -492,7 +493,7 @@ int move_set_new_whole(struct meta_reader *reader,
 
 void move_set_free(struct move_set *set)
 {
-    if (set != NULL) {
+    if (set != nullptr) {
         free(set->extents);
         free(set);
     }

@@ -120,7 +120,7 @@ static int read_pieces(struct object_copier *copier,
         if (is_stopping(copier, copy)) {
             return -ECANCELED;
         }
-        if (piece->data != NULL) {
+        if (piece->data != nullptr) {
             n = take_inline(copy->plan, source, target, length);
         } else {
             n = take_contiguous(copy->plan, source, length);
@@ -192,8 +192,9 @@ static int copy_stripe(struct object_copier *copier,
                        size_t length)
 {
     struct buf *buf = buf_new(objio_stripe_buf_size(&copy->plan->policy));
-    int rc = buf != NULL ? read_pieces(copier, copy, source, buf->data, length)
-                         : -ENOMEM;
+    int rc = buf != nullptr
+                 ? read_pieces(copier, copy, source, buf->data, length)
+                 : -ENOMEM;
 
     if (rc == 0) {
         rc = object_writer_put(writer, stripe, buf, length);
@@ -222,7 +223,7 @@ static struct disk_turn begin_turn(struct object_copier *copier,
     if (copy->can_wait) {
         ticket_lock_acquire(&copier->pause_lock);
         while (is_pausing(copier) && !is_stopping(copier, copy)) {
-            (void)poll(NULL, 0, POLL_MS);
+            (void)poll(nullptr, 0, POLL_MS);
         }
     }
     ticket_lock_acquire(&copier->ticket_lock);
@@ -253,15 +254,15 @@ static struct gathered *gather(struct object_copier *copier,
                                const struct object_copy *copy)
 {
     const struct rewrite_plan *plan = copy->plan;
-    struct gathered *gathered = plan->pieces[0].data == NULL &&
+    struct gathered *gathered = plan->pieces[0].data == nullptr &&
                                         plan->n >= REWRITE_FRAGMENTS_MIN &&
                                         plan->bytes <= GATHERED_MAX
                                     ? malloc(sizeof *gathered + plan->bytes)
-                                    : NULL;
+                                    : nullptr;
     struct disk_turn turn;
 
-    if (gathered == NULL) {
-        return NULL;
+    if (gathered == nullptr) {
+        return nullptr;
     }
     gathered->plan = *plan;
     gathered->n_bytes = 0;
@@ -292,7 +293,7 @@ static int copy_stripes(struct object_copier *copier,
         struct disk_turn turn;
 
         left -= length;
-        if (copy->admission == NULL) {
+        if (copy->admission == nullptr) {
             rc = copy_stripe(copier, copy, &source, writer, stripe, length);
             continue;
         }
@@ -320,15 +321,15 @@ int object_copier_run(struct object_copier *copier,
     if (rc != 0) {
         return rc == -ENOKEY ? -EIO : rc;
     }
-    if (copy->admission != NULL && copy->admission->effect == MOVE_FREES) {
+    if (copy->admission != nullptr && copy->admission->effect == MOVE_FREES) {
         object_writer_use_reserve(writer);
     }
-    if (copy->admission != NULL) {
+    if (copy->admission != nullptr) {
         object_writer_be_patient(writer);
     }
     gathered = gather(copier, copy);
     rest = *copy;
-    rest.plan = gathered != NULL ? &gathered->plan : copy->plan;
+    rest.plan = gathered != nullptr ? &gathered->plan : copy->plan;
     rc = copy_stripes(copier, &rest, writer);
     free(gathered);
     if (rc == 0) {
@@ -365,7 +366,7 @@ int object_copier_new(const struct object_copier_config *config,
 {
     struct object_copier *copier = calloc(1, sizeof *copier);
 
-    if (copier == NULL) {
+    if (copier == nullptr) {
         return -ENOMEM;
     }
     copier->config = *config;
@@ -383,7 +384,7 @@ void object_copier_stop(struct object_copier *copier)
 
 void object_copier_free(struct object_copier *copier)
 {
-    if (copier == NULL) {
+    if (copier == nullptr) {
         return;
     }
     move_figures_close(&copier->figures);

@@ -147,7 +147,7 @@ static int read_item(const struct packer_scan *scan,
                      uint8_t *target)
 {
     struct shard *shard = scan->mover->shard;
-    ProtobufCBinaryData bytes = { 0, NULL };
+    ProtobufCBinaryData bytes = { 0, nullptr };
     struct meta_reader *reader;
     int rc = 0;
 
@@ -219,7 +219,7 @@ static int store_pack(const struct packer_scan *scan,
 {
     struct rewrite_plan *plan = scan->plan;
     uint8_t *pack = malloc(PACK_SIZE_MAX);
-    int rc = pack != NULL ? 0 : -ENOMEM;
+    int rc = pack != nullptr ? 0 : -ENOMEM;
 
     plan->policy = policy_to_objio(
         policy_for_writes(items[0].policy, scan->spilling), scan->defaults);
@@ -325,7 +325,7 @@ static int examine_file(const struct packer_scan *scan,
                         const struct packer_file *file,
                         struct window *window)
 {
-    struct meta_inline_item *items = NULL;
+    struct meta_inline_item *items = nullptr;
     uint64_t size = 0;
     size_t n = 0;
     int rc = SHARD_QUERY(scan->mover->shard, meta_read_inline_of_file,
@@ -334,7 +334,7 @@ static int examine_file(const struct packer_scan *scan,
     for (size_t i = 0; i < n; i++) {
         size += items[i].length;
     }
-    if (rc == 0 && size > META_INLINE_MAX && window != NULL) {
+    if (rc == 0 && size > META_INLINE_MAX && window != nullptr) {
         rc = ARRAY_RESERVE(&window->items, &window->capacity, window->n + n);
         for (size_t i = 0; rc == 0 && i < n && window->n < REQUESTED_MAX; i++) {
             if (has_right_cipher(&items[i])) {
@@ -374,7 +374,7 @@ void packer_run_files(const struct packer_scan *scan,
     free(window.items);
     for (size_t i = 0; i < n; i++) {
         if (files[i].rc == -EBUSY) {
-            files[i].rc = rc != 0 ? rc : examine_file(scan, &files[i], NULL);
+            files[i].rc = rc != 0 ? rc : examine_file(scan, &files[i], nullptr);
         }
     }
 }

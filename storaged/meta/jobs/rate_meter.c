@@ -12,7 +12,7 @@
 void rate_meter_init(struct rate_meter *rate_meter)
 {
     *rate_meter = (struct rate_meter){ .now = { 0 } };
-    (void)pthread_mutex_init(&rate_meter->lock, NULL);
+    (void)pthread_mutex_init(&rate_meter->lock, nullptr);
 }
 
 void rate_meter_close(struct rate_meter *rate_meter)

@@ -68,7 +68,7 @@ struct tally {
 
 static void release(struct replica_compare *compare, struct meta_digest *digest)
 {
-    if (digest != NULL) {
+    if (digest != nullptr) {
         meta_digest_free(digest);
         shard_release(compare->job.shard);
     }
@@ -82,7 +82,7 @@ static bool is_stopping(void *context)
     bool is_superseded;
 
     (void)pthread_mutex_lock(&compare->job.lock);
-    is_superseded = compare->captured != NULL;
+    is_superseded = compare->captured != nullptr;
     (void)pthread_mutex_unlock(&compare->job.lock);
     return is_superseded || worker_is_stopping(&compare->job.worker) ||
            shard_must_release(compare->job.shard);
@@ -93,7 +93,7 @@ static void publish(struct replica_compare *compare,
 {
     LOCK_GUARD(&compare->job.lock);
     if (compare->outcome.comparison == outcome->comparison &&
-        compare->captured == NULL) {
+        compare->captured == nullptr) {
         compare->outcome = *outcome;
     }
 }
@@ -300,11 +300,11 @@ static int64_t step(void *context)
 
     (void)pthread_mutex_lock(&compare->job.lock);
     digest = compare->captured;
-    compare->captured = NULL;
+    compare->captured = nullptr;
     outcome = compare->outcome;
     wanted = compare->wanted;
     (void)pthread_mutex_unlock(&compare->job.lock);
-    if (digest != NULL) {
+    if (digest != nullptr) {
         compute(compare, digest, &outcome);
     }
     if (wanted != 0) {
@@ -329,12 +329,12 @@ void replica_compare_capture(struct replica_compare *compare,
 {
     struct meta_db *db = shard_hold(compare->job.shard);
     struct outcome outcome = { .comparison = comparison, .state = NONE };
-    struct meta_digest *digest = NULL;
+    struct meta_digest *digest = nullptr;
 
-    if (db != NULL && meta_digest_new(db, &digest) == 0) {
+    if (db != nullptr && meta_digest_new(db, &digest) == 0) {
         outcome.state = DIGESTING;
         outcome.index = meta_digest_index(digest);
-    } else if (db != NULL) {
+    } else if (db != nullptr) {
         shard_release(compare->job.shard);
     }
     (void)pthread_mutex_lock(&compare->job.lock);
@@ -390,7 +390,7 @@ void replica_compare_serve(struct replica_compare *compare,
     reply.digest = outcome.digest;
     reply.n_differing = outcome.n_differing;
     reply.differing = outcome.differing;
-    rpc_reply(rpc, &reply.base, NULL, 0, 0);
+    rpc_reply(rpc, &reply.base, nullptr, 0, 0);
 }
 
 static int init_job(void *state)
@@ -408,7 +408,7 @@ static void stop_job(void *state)
 
     (void)pthread_mutex_lock(&compare->job.lock);
     digest = compare->captured;
-    compare->captured = NULL;
+    compare->captured = nullptr;
     (void)pthread_mutex_unlock(&compare->job.lock);
     release(compare, digest);
 }

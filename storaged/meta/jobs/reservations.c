@@ -85,14 +85,14 @@ static int list_targets(struct reservations *state,
     struct target *targets = calloc(map->n_nodes, sizeof *targets);
     uint64_t term = state->job.host->term;
 
-    if (targets == NULL) {
+    if (targets == nullptr) {
         return -ENOMEM;
     }
     for (size_t i = 0; i < map->n_nodes; i++) {
         const struct target *old = SEARCH(state->targets, state->n_targets,
                                           by_node, .node = map->nodes[i].id);
 
-        if (old != NULL && term == state->term) {
+        if (old != nullptr && term == state->term) {
             targets[i] = *old;
         }
         targets[i].node = map->nodes[i].id;
@@ -126,7 +126,7 @@ static void add_shares(struct reservations *state,
             struct target *target = SEARCH(state->targets, state->n_targets,
                                            by_node, .node = list[i]);
 
-            if (target != NULL) {
+            if (target != nullptr) {
                 target->share = MIN(target->share + size, SET_ASIDE_MAX);
             }
         }
@@ -204,7 +204,7 @@ static bool call_nodes(struct reservations *state,
     for (size_t i = 0; i < state->n_targets; i++) {
         struct target *target = &state->targets[i];
 
-        target->call = (struct rpc_call){ .method = NULL };
+        target->call = (struct rpc_call){ .method = nullptr };
         if (is_due(state, target) || calls_all) {
             start_call(state, queue, map, target);
         }
@@ -213,7 +213,7 @@ static bool call_nodes(struct reservations *state,
         struct target *target = &state->targets[i];
         const Gabion__SetAsideReply *reply;
 
-        if (target->call.method == NULL) {
+        if (target->call.method == nullptr) {
             continue;
         }
         while (!target->call.is_finished) {
@@ -241,7 +241,7 @@ static int send_amounts(struct reservations *state,
 {
     struct rpc_queue *queue = rpc_client_thread_queue(state->job.host->rpc);
 
-    if (queue == NULL || list_targets(state, map) != 0) {
+    if (queue == nullptr || list_targets(state, map) != 0) {
         return -ENOMEM;
     }
     state->has_shares = n > 0;
@@ -418,7 +418,7 @@ static int64_t lead(void *context)
         meta_reply_result(
             request.rpc, state->job.shard,
             serve(state, map, (const void *)rpc_request_message(request.rpc)),
-            NULL);
+            nullptr);
     } else {
         pause_ms = refresh(state, map);
     }
@@ -431,7 +431,7 @@ void reservations_applied(struct shard_job *job)
     struct reservations *state = CONTAINER_OF(job, struct reservations, job);
     struct meta_db *db = shard_hold(job->shard);
 
-    if (db != NULL) {
+    if (db != nullptr) {
         if (meta_prealloc_take_news(db) && job->host->term != 0) {
             worker_wake(&job->worker);
         } else if (state->is_watching && job->host->term != 0) {

@@ -80,9 +80,9 @@ struct rewriter {
 static bool is_moving_slots(const struct rewriter *rewriter)
 {
     const struct meta_db *db = shard_hold(rewriter->job.shard);
-    bool is_moving = db != NULL && meta_slots_is_moving(db);
+    bool is_moving = db != nullptr && meta_slots_is_moving(db);
 
-    if (db != NULL) {
+    if (db != nullptr) {
         shard_release(rewriter->job.shard);
     }
     return is_moving;
@@ -172,7 +172,7 @@ static int plan_inline(struct rewriter *rewriter,
     struct data_keys *keys = rewriter->job.host->keys;
 
     return SHARD_QUERY(rewriter->job.shard, inline_copy_make, note,
-                       keys != NULL ? data_keys_ring(keys) : NULL, offset,
+                       keys != nullptr ? data_keys_ring(keys) : nullptr, offset,
                        ret_commit);
 }
 
@@ -190,7 +190,7 @@ static int rewrite_inline(struct rewriter *rewriter,
         if (rc == 0) {
             rc = shard_run_op(rewriter->job.shard,
                               GABION__OP__BODY_COMMIT_WRITES, commit);
-            gabion__commit_writes__free_unpacked(commit, NULL);
+            gabion__commit_writes__free_unpacked(commit, nullptr);
         }
     }
     return rc == -ENOENT                         ? 0
@@ -305,7 +305,7 @@ static int rewrite_busy(struct rewriter *rewriter,
         busy_files_advance(&rewriter->busy, note);
     }
     sweep_offset = busy_files_sweep(&rewriter->busy, note->ino);
-    return sweep_offset != NULL ? sweep(rewriter, *note, sweep_offset) : 0;
+    return sweep_offset != nullptr ? sweep(rewriter, *note, sweep_offset) : 0;
 }
 
 static int process_note(struct rewriter *rewriter,
@@ -363,7 +363,7 @@ static int pack_files(struct rewriter *rewriter, int64_t scan_period_ms)
     const struct packer_scan scan = {
         .mover = &rewriter->mover,
         .plan = rewriter->plan,
-        .keys = keys != NULL ? data_keys_ring(keys) : NULL,
+        .keys = keys != nullptr ? data_keys_ring(keys) : nullptr,
         .defaults = &rewriter->map->policy,
         .spilling = cluster_classes_spilling(rewriter->map),
         .busy_from_ns = now_ns - after_ns,
@@ -398,7 +398,7 @@ static int work(struct rewriter *rewriter)
 static int64_t work_and_report(struct rewriter *rewriter)
 {
     static struct log_limit limit;
-    int rc = rewriter->plan != NULL ? work(rewriter) : -ENOMEM;
+    int rc = rewriter->plan != nullptr ? work(rewriter) : -ENOMEM;
 
     shard_job_report(rewriter->job.shard, &limit, "cannot rewrite objects",
                      rc != -ESTALE ? rc : 0);
@@ -415,7 +415,7 @@ static void move_unused(struct rewriter *rewriter)
 {
     static struct log_limit limit;
     int64_t end_ms = clock_mono_ms() + EMPTYING_MS;
-    int rc = rewriter->plan != NULL ? 0 : -ENOMEM;
+    int rc = rewriter->plan != nullptr ? 0 : -ENOMEM;
 
     while (rc == 0 && clock_mono_ms() < end_ms && !is_stopping(rewriter)) {
         rc = tier_scan_step(&rewriter->tiers, rewriter->map, &rewriter->mover,
@@ -432,7 +432,7 @@ static int64_t rewriter_step(void *context)
 {
     struct rewriter *rewriter = context;
 
-    if (rewriter->job.host->copier == NULL) {
+    if (rewriter->job.host->copier == nullptr) {
         return -1;
     }
     if (is_moving_slots(rewriter)) {
@@ -447,7 +447,7 @@ static int64_t rewriter_step(void *context)
         rewriter->resume_ms = clock_mono_ms() + delay_ms - LOOK_MS;
     }
     free(rewriter->plan);
-    rewriter->plan = NULL;
+    rewriter->plan = nullptr;
     return LOOK_MS;
 }
 
@@ -463,7 +463,7 @@ static void pack_requested(struct rewriter *rewriter,
     const struct packer_scan scan = {
         .mover = &mover,
         .plan = malloc(sizeof *scan.plan),
-        .keys = keys != NULL ? data_keys_ring(keys) : NULL,
+        .keys = keys != nullptr ? data_keys_ring(keys) : nullptr,
         .defaults = &map->policy,
         .spilling = cluster_classes_spilling(map),
         .failed = &rewriter->refused,
@@ -471,7 +471,7 @@ static void pack_requested(struct rewriter *rewriter,
     };
 
     mover.is_awaited = true;
-    if (scan.plan != NULL) {
+    if (scan.plan != nullptr) {
         packer_run_files(&scan, files, n);
     }
     free(scan.plan);
@@ -496,16 +496,16 @@ static int64_t request_step(void *context)
         pack_requested(rewriter, files, n);
     }
     for (size_t i = 0; i < n; i++) {
-        meta_reply_error(taken[i].rpc, -files[i].rc, NULL);
+        meta_reply_error(taken[i].rpc, -files[i].rc, nullptr);
     }
     return WORKER_NO_TIMER;
 }
 
 void rewriter_serve_pack(struct rewriter *rewriter, struct rpc_request *rpc)
 {
-    if (rewriter->mover.copier == NULL ||
+    if (rewriter->mover.copier == nullptr ||
         shard_job_enqueue(&rewriter->packer, rpc) != 0) {
-        meta_reply_error(rpc, EBUSY, NULL);
+        meta_reply_error(rpc, EBUSY, nullptr);
     }
 }
 
@@ -526,9 +526,9 @@ static int64_t lender_step(void *context)
 
 void rewriter_serve_copy(struct rewriter *rewriter, struct rpc_request *rpc)
 {
-    if (rewriter->mover.copier == NULL ||
+    if (rewriter->mover.copier == nullptr ||
         shard_job_enqueue(&rewriter->lender, rpc) != 0) {
-        meta_reply_error(rpc, EBUSY, NULL);
+        meta_reply_error(rpc, EBUSY, nullptr);
     }
 }
 
@@ -567,8 +567,8 @@ static int init_job(void *state)
 
     shard_job_add(&rewriter->job, &rewriter->packer, &packer_job);
     shard_job_add(&rewriter->job, &rewriter->lender, &lender_job);
-    (void)pthread_mutex_init(&rewriter->family_lock, NULL);
-    (void)pthread_mutex_init(&rewriter->claims.lock, NULL);
+    (void)pthread_mutex_init(&rewriter->family_lock, nullptr);
+    (void)pthread_mutex_init(&rewriter->claims.lock, nullptr);
     rate_meter_init(&rewriter->rate_meter);
     rewriter->scanned_ms = clock_mono_ms() - QUIET_MS_MAX;
     rewriter->mover =

@@ -95,7 +95,7 @@ static int lend_copy(const struct extent_mover *host_mover,
     struct cluster_map *map = shard_job_map(host_mover->job);
     struct objio_policy policy = policy_to_objio(request->policy, &map->policy);
     struct extent_mover mover = *host_mover;
-    struct move_set *set = NULL;
+    struct move_set *set = nullptr;
     int rc;
 
     mover.can_wait = request->can_wait;
@@ -127,7 +127,7 @@ static int check_request(const struct extent_mover *mover,
     uint32_t shard = shard_number(mover->shard);
     uint32_t policy = request->policy;
 
-    if (validate_object_id(&request->id, ret_id, NULL) != 0 ||
+    if (validate_object_id(&request->id, ret_id, nullptr) != 0 ||
         object_id_shard(ret_id) != shard || request->borrower == shard ||
         request->borrower >= SHARDS_MAX || policy == 0 ||
         !policy_is_valid(policy) || policy_has_tiers(policy) ||
@@ -158,7 +158,7 @@ void shared_move_serve(const struct extent_mover *mover,
         rc = lend_copy(mover, message, &id, &target);
     }
     if (rc != 0) {
-        meta_reply_error(request->rpc, -rc, NULL);
+        meta_reply_error(request->rpc, -rc, nullptr);
         return;
     }
     gabion__lend_copy_reply__init(&reply);
@@ -166,7 +166,7 @@ void shared_move_serve(const struct extent_mover *mover,
     reply.id = (ProtobufCBinaryData){ sizeof bytes, bytes };
     reply.unit = target.object.unit;
     reply.loan = target.loan;
-    rpc_reply(request->rpc, &reply.base, NULL, 0, 0);
+    rpc_reply(request->rpc, &reply.base, nullptr, 0, 0);
 }
 
 /* ----------------------------------------------------------------- borrower */
@@ -176,7 +176,7 @@ static ProtobufCMessage *only_for_owner(void *context, uint32_t shard)
 {
     Gabion__LendCopyRequest *request = context;
 
-    return shard == request->shard ? &request->base : NULL;
+    return shard == request->shard ? &request->base : nullptr;
 }
 
 static int take_reply(const struct move_set *set,
@@ -192,7 +192,7 @@ static int take_reply(const struct move_set *set,
     copy.m = set->ranges.policy.m;
     copy.unit = reply->unit;
     *ret_target = (struct move_target){ .is_known = true, .loan = reply->loan };
-    return validate_stored_object(&copy, &ret_target->object, NULL) == 0 &&
+    return validate_stored_object(&copy, &ret_target->object, nullptr) == 0 &&
                    object_id_pool(&ret_target->object.id) ==
                        object_id_pool(&source->id) &&
                    !move_set_recodes(set, &ret_target->object)
@@ -231,7 +231,7 @@ static int move_to_loan(const struct extent_mover *mover,
                                 .prepare = only_for_owner,
                                 .context = &request,
                             });
-    if (result->rc == 0 && result->reply != NULL) {
+    if (result->rc == 0 && result->reply != nullptr) {
         rc = take_reply(set, (const void *)result->reply, &target);
     } else {
         rc = result->rc == NOT_SHARED || result->rc == -EIO ? result->rc
@@ -278,7 +278,7 @@ static int move_source(const struct extent_mover *mover,
     bool is_borrowed =
         object_id_shard(&pieces->object.id) != shard_number(mover->shard);
     struct move_target target = { .is_known = false };
-    struct move_set *set = NULL;
+    struct move_set *set = nullptr;
     int rc = check_shared(mover, policy, pieces, is_borrowed);
 
     if (rc == 0) {
@@ -348,13 +348,13 @@ int shared_move_run(const struct extent_mover *mover,
     struct rewrite_plan *rest;
     int rc;
 
-    assert(plan->n > 0 && plan->pieces[0].data == NULL);
+    assert(plan->n > 0 && plan->pieces[0].data == nullptr);
     assert(!plan->policy.is_narrow);
     if (shard_feature_level(mover->shard) < FEATURE_LEVEL_DORMANCY) {
         return extent_mover_run(mover, plan, empties);
     }
     rest = malloc(sizeof *rest);
-    if (rest == NULL) {
+    if (rest == nullptr) {
         return -ENOMEM;
     }
     *rest = *plan;

@@ -43,8 +43,8 @@ static int fill(struct sparse_objects *window,
             const struct sparse_object *known = find(old, &ids[i]);
 
             window->items[window->n++] =
-                known != NULL ? *known
-                              : (struct sparse_object){ ids[i], due_ms };
+                known != nullptr ? *known
+                                 : (struct sparse_object){ ids[i], due_ms };
             last = ids[i];
         }
     }
@@ -102,6 +102,6 @@ void sparse_objects_postpone(struct sparse_objects *objects,
 {
     struct sparse_object *object = find(objects, id);
 
-    assert(object != NULL);
+    assert(object != nullptr);
     object->due_ms = due_ms;
 }

@@ -79,14 +79,14 @@ static int add(void *context, const struct meta_worn *object)
     int rc;
 
     if (object->is_shared) {
-        victim.foreign = known != NULL && known->object.is_shared
+        victim.foreign = known != nullptr && known->object.is_shared
                              ? known->foreign
                              : VICTIM_UNKNOWN;
     }
-    if (known != NULL) {
+    if (known != nullptr) {
         victim.skip_until_ms = known->skip_until_ms;
     }
-    if (known != NULL && known->object.live == object->live) {
+    if (known != nullptr && known->object.live == object->live) {
         victim.changed_ms = known->changed_ms;
     }
     victim.worth = worth_of(&victim, survey->now_ms);

@@ -62,16 +62,16 @@ void admission_change_client(struct planner *planner, struct rpc_request *rpc)
         return;
     }
     log_info("client %s client=%s",
-             edit.request->s3 != NULL        ? "access key changed"
-             : edit.request->limits != NULL  ? "limits changed"
-             : edit.request->n_alias > 0     ? "aliases changed"
-             : edit.request->name[0] == '\0' ? "volume changed"
-             : edit.request->id != 0         ? "added"
-                                             : "removed",
+             edit.request->s3 != nullptr       ? "access key changed"
+             : edit.request->limits != nullptr ? "limits changed"
+             : edit.request->n_alias > 0       ? "aliases changed"
+             : edit.request->name[0] == '\0'   ? "volume changed"
+             : edit.request->id != 0           ? "added"
+                                               : "removed",
              edit.request->name);
     gabion__change_client_reply__init(&reply);
     reply.number = number;
-    rpc_reply(rpc, &reply.base, NULL, 0, 0);
+    rpc_reply(rpc, &reply.base, nullptr, 0, 0);
 }
 
 /* ------------------------------------------------------------ admit a join */

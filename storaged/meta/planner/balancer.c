@@ -54,9 +54,9 @@ static Gabion__ShardStatsReply *query_leader(struct planner *planner,
          i <= shard->n_replicas && !shard_job_should_abort(planner); i++) {
         const struct cluster_node *node =
             cluster_map_node(map, leader_search_node(&search, shard));
-        Gabion__ShardStatsReply *reply = NULL;
+        Gabion__ShardStatsReply *reply = nullptr;
 
-        if (node != NULL &&
+        if (node != nullptr &&
             CALL_SHARD_STATS(
                 TO_NODE(planner->job.host->rpc, map->id, node, CALL_MS), &reply,
                 .shard = id, .requests = true) == 0 &&
@@ -65,10 +65,10 @@ static Gabion__ShardStatsReply *query_leader(struct planner *planner,
             return reply;
         }
         (void)leader_search_advance(&search, shard,
-                                    reply != NULL ? reply->leader : 0);
-        gabion__shard_stats_reply__free_unpacked(reply, NULL);
+                                    reply != nullptr ? reply->leader : 0);
+        gabion__shard_stats_reply__free_unpacked(reply, nullptr);
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Returns whether the shard's sample continues its previous one. */
@@ -82,7 +82,7 @@ static bool sample_shard(struct planner *planner,
     Gabion__ShardStatsReply *reply = query_leader(planner, map, id);
     bool continues;
 
-    if (reply == NULL) {
+    if (reply == nullptr) {
         balancer->shards[id].term = 0;
         return false;
     }
@@ -100,7 +100,7 @@ static bool sample_shard(struct planner *planner,
             load->requests_per_min += rate;
         }
     }
-    gabion__shard_stats_reply__free_unpacked(reply, NULL);
+    gabion__shard_stats_reply__free_unpacked(reply, nullptr);
     return continues;
 }
 
@@ -146,16 +146,16 @@ static bool is_fit(struct planner *planner,
     for (size_t i = 0; is && i < shard->n_replicas; i++) {
         const struct cluster_node *node =
             cluster_map_node(map, shard->replicas[i]);
-        Gabion__NodeStatsReply *reply = NULL;
+        Gabion__NodeStatsReply *reply = nullptr;
 
-        is = node != NULL && !shard_job_should_abort(planner) &&
+        is = node != nullptr && !shard_job_should_abort(planner) &&
              call_node_stats(
                  TO_NODE(planner->job.host->rpc, map->id, node, CALL_MS),
                  &NODE_STATS_REQUEST(), &reply) == 0 &&
              reply->metadata_available / INODE_ROOM >= n_inodes &&
              reply->available >=
                  (reply->available + reply->block_bytes) / FREE_PART;
-        gabion__node_stats_reply__free_unpacked(reply, NULL);
+        gabion__node_stats_reply__free_unpacked(reply, nullptr);
     }
     return is;
 }

@@ -61,6 +61,6 @@ int block_census_step(struct rpc_client *rpc,
     } else if (call.has_replied) {
         rc = -EIO;
     }
-    gabion__list_blocks_reply__free_unpacked(reply, NULL);
+    gabion__list_blocks_reply__free_unpacked(reply, nullptr);
     return rc;
 }

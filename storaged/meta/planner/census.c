@@ -35,7 +35,7 @@ static ProtobufCMessage *prepare(void *context, uint32_t shard)
         request->realms = (ProtobufCBinaryData){ sizeof census->unused.bits,
                                                  census->unused.bits };
     }
-    return cursor->has_ended ? NULL : &request->base;
+    return cursor->has_ended ? nullptr : &request->base;
 }
 
 static void take_reply(struct census *census,

@@ -171,7 +171,7 @@ int class_change_check(struct rpc_client *rpc,
     struct change change = { .calls = { .rpc = rpc, .map = map },
                              .current = cluster_map_encode(map),
                              .next = next };
-    int rc = change.current != NULL ? 0 : -ENOMEM;
+    int rc = change.current != nullptr ? 0 : -ENOMEM;
 
     assert(next->n_node == map->n_nodes);
     for (size_t i = 0; i < next->n_class_table && rc == 0; i++) {
@@ -184,6 +184,6 @@ int class_change_check(struct rpc_client *rpc,
         }
     }
     shard_calls_close(&change.calls);
-    gabion__cluster_map__free_unpacked(change.current, NULL);
+    gabion__cluster_map__free_unpacked(change.current, nullptr);
     return rc;
 }

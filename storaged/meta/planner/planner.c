@@ -57,7 +57,7 @@ static int set_map(struct planner *planner,
                    struct errmsg *msg)
 {
     Gabion__SetMap body = GABION__SET_MAP__INIT;
-    struct cluster_map *checked = NULL;
+    struct cluster_map *checked = nullptr;
     int rc = cluster_map_decode(map, &checked, msg);
 
     if (rc != 0) {
@@ -74,7 +74,7 @@ static int set_map(struct planner *planner,
         return -E2BIG;
     }
     body.map.data = malloc(body.map.len);
-    if (body.map.data == NULL) {
+    if (body.map.data == nullptr) {
         return -ENOMEM;
     }
     (void)gabion__cluster_map__pack(map, body.map.data);
@@ -88,7 +88,7 @@ static int change_once(struct planner *planner,
                        const void *context,
                        struct errmsg *msg)
 {
-    struct cluster_map *map = NULL;
+    struct cluster_map *map = nullptr;
     Gabion__ClusterMap *message;
     int rc = planner_read_map(planner, &map);
 
@@ -97,7 +97,7 @@ static int change_once(struct planner *planner,
     }
     message = cluster_map_encode(map);
     cluster_map_unref(map);
-    if (message == NULL) {
+    if (message == nullptr) {
         return -ENOMEM;
     }
     message->feature_level = MAX(message->feature_level, FEATURE_LEVEL_FLOOR);
@@ -106,7 +106,7 @@ static int change_once(struct planner *planner,
         map_place_allow_growth(message);
         rc = set_map(planner, message, msg);
     }
-    gabion__cluster_map__free_unpacked(message, NULL);
+    gabion__cluster_map__free_unpacked(message, nullptr);
     return rc == -EALREADY ? 0 : rc;
 }
 
@@ -129,7 +129,7 @@ void planner_reply(struct rpc_request *rpc, int rc, const struct errmsg *msg)
         meta_reply_not_leader(rpc, 0);
     } else {
         meta_reply_error(rpc, -rc,
-                         msg->text[0] != '\0' || rc == 0 ? msg->text : NULL);
+                         msg->text[0] != '\0' || rc == 0 ? msg->text : nullptr);
     }
 }
 
@@ -277,7 +277,7 @@ static void serve_admit_policy(struct planner *planner, struct rpc_request *rpc)
         reply.extended_key = reply.key;
         reply.key = 0;
     }
-    rpc_reply(rpc, &reply.base, NULL, 0, 0);
+    rpc_reply(rpc, &reply.base, nullptr, 0, 0);
 }
 
 /* ------------------------------------------------------- automatic changes */
@@ -291,7 +291,7 @@ int64_t planner_last_seen(const struct planner *planner,
     const struct seen *seen =
         SEARCH(planner->seen, planner->n_seen, by_node, .node = node);
 
-    return seen != NULL ? seen->up_ms : now_ms;
+    return seen != nullptr ? seen->up_ms : now_ms;
 }
 
 /* Record which nodes are up. Errors: -ENOMEM */
@@ -300,7 +300,7 @@ static int record_seen(struct planner *planner, const struct cluster_map *map)
     int64_t now_ms = clock_mono_ms();
     struct seen *seen = calloc(map->n_nodes, sizeof *seen);
 
-    if (seen == NULL) {
+    if (seen == nullptr) {
         return -ENOMEM;
     }
     for (size_t i = 0; i < map->n_nodes; i++) {
@@ -367,7 +367,7 @@ static void update_placement(struct planner *planner,
     if (map->version == planner->placed_version) {
         return;
     }
-    rc = planner_change(planner, edit_places, NULL, &msg);
+    rc = planner_change(planner, edit_places, nullptr, &msg);
     if (rc == 0) {
         planner->placed_version = map->version;
     } else {
@@ -475,7 +475,7 @@ void planner_serve(struct planner *planner, struct rpc_request *rpc)
 {
     int rc;
 
-    if (planner == NULL) {
+    if (planner == nullptr) {
         meta_reply_error(rpc, EINVAL,
                          "cluster map requests must be sent to shard 0");
         return;
@@ -483,7 +483,7 @@ void planner_serve(struct planner *planner, struct rpc_request *rpc)
     rc = planner->job.host->term != 0 ? shard_job_enqueue(&planner->job, rpc)
                                       : -EREMCHG;
     if (rc != 0) {
-        meta_reply_result(rpc, planner->job.shard, rc, NULL);
+        meta_reply_result(rpc, planner->job.shard, rc, nullptr);
     }
 }
 

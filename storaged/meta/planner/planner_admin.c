@@ -43,7 +43,7 @@ static int edit_request(struct planner *planner,
 {
     const Gabion__AdministerRequest *request =
         (const Gabion__AdministerRequest *)rpc_request_message(context);
-    int rc = check_caller(map, context, NULL);
+    int rc = check_caller(map, context, nullptr);
 
     (void)planner;
     if (rc == 0) {
@@ -122,7 +122,7 @@ void planner_admin_end_maintenance(struct planner *planner,
 
         if (node->maintenance_until_ms != 0 &&
             (node->is_dead || node->maintenance_until_ms <= now_ms) &&
-            planner_change(planner, edit_maintenance, NULL, &msg) == 0) {
+            planner_change(planner, edit_maintenance, nullptr, &msg) == 0) {
             log_info("maintenance ended node=%" PRIu32, node->id);
         }
     }

@@ -179,7 +179,7 @@ static int advance(struct planner *planner,
 
 int planner_clients_free(struct planner *planner, struct errmsg *msg)
 {
-    struct cluster_map *map = NULL;
+    struct cluster_map *map = nullptr;
     int rc = planner_read_map(planner, &map);
 
     if (rc == 0) {

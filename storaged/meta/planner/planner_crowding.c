@@ -61,7 +61,7 @@ static bool take_refuge(struct planner *planner,
                         const struct cluster_node *node,
                         uint64_t *refuge)
 {
-    Gabion__NodeStatsReply *reply = NULL;
+    Gabion__NodeStatsReply *reply = nullptr;
     bool fits =
         *refuge > 0 &&
         CALL_NODE_STATS(TO_NODE(planner->job.host->rpc, map->id, node, CALL_MS),
@@ -69,7 +69,7 @@ static bool take_refuge(struct planner *planner,
         reply->metadata_bytes <= *refuge;
 
     *refuge -= fits ? reply->metadata_bytes : 0;
-    gabion__node_stats_reply__free_unpacked(reply, NULL);
+    gabion__node_stats_reply__free_unpacked(reply, nullptr);
     return fits;
 }
 
@@ -84,7 +84,7 @@ static int edit_crowded(struct planner *planner,
 
     (void)planner;
     (void)msg;
-    if (node == NULL || node->is_crowded == verdict->is_crowded) {
+    if (node == nullptr || node->is_crowded == verdict->is_crowded) {
         return -EALREADY;
     }
     node->is_crowded = verdict->is_crowded;

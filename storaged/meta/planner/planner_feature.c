@@ -47,7 +47,7 @@ static uint32_t query_node(struct planner *planner,
 {
     struct stub_route route =
         TO_NODE(planner->job.host->rpc, map->id, node, CALL_TIMEOUT_MS);
-    Gabion__FeatureLevelReply *reply = NULL;
+    Gabion__FeatureLevelReply *reply = nullptr;
     uint32_t supported = FEATURE_LEVEL_FLOOR;
 
     if (planner_nodes_is_up(planner, node->id) &&
@@ -55,7 +55,7 @@ static uint32_t query_node(struct planner *planner,
         reply->incarnation == node->incarnation) {
         supported = MAX(supported, reply->supported);
     }
-    gabion__feature_level_reply__free_unpacked(reply, NULL);
+    gabion__feature_level_reply__free_unpacked(reply, nullptr);
     return supported;
 }
 

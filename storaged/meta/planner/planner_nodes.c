@@ -35,11 +35,11 @@ static bool is_alive(struct planner *planner,
     int rc =
         CALL_HELLO(TO_NODE(planner->job.host->rpc, cluster, node, PROBE_MS),
                    &reply, .protocol = CLUSTER_PROTOCOL);
-    bool is_alive = rc == 0 && reply->self != NULL &&
+    bool is_alive = rc == 0 && reply->self != nullptr &&
                     reply->self->node == node->id &&
                     reply->self->incarnation == node->incarnation;
 
-    gabion__hello_reply__free_unpacked(reply, NULL);
+    gabion__hello_reply__free_unpacked(reply, nullptr);
     return is_alive;
 }
 
@@ -57,7 +57,7 @@ static uint64_t find_instance(struct planner *planner,
     uint64_t instance =
         rc == 0 && reply->node == announced->node ? reply->instance : 0;
 
-    gabion__node_stats_reply__free_unpacked(reply, NULL);
+    gabion__node_stats_reply__free_unpacked(reply, nullptr);
     return instance;
 }
 
@@ -303,7 +303,7 @@ void planner_nodes_add(struct planner *planner, struct rpc_request *rpc)
              addition.request->address);
     gabion__add_node_reply__init(&reply);
     reply.node = node;
-    rpc_reply(rpc, &reply.base, NULL, 0, 0);
+    rpc_reply(rpc, &reply.base, nullptr, 0, 0);
 }
 
 /* -------------------------------------------------------------- dead nodes */
@@ -376,10 +376,10 @@ static bool is_still_up(struct planner *planner, uint32_t id)
     const struct cluster_node *node = cluster_map_node(map, id);
     bool is_up = planner_nodes_is_up(planner, id);
 
-    if (is_up && node != NULL && topology_is_large(map)) {
+    if (is_up && node != nullptr && topology_is_large(map)) {
         is_up = CALL_NODE_STATS(
                     TO_NODE(planner->job.host->rpc, map->id, node, PROBE_MS),
-                    NULL, .instance_only = true) != -EHOSTUNREACH ||
+                    nullptr, .instance_only = true) != -EHOSTUNREACH ||
                 path_watch_await_relay(planner->job.host->rpc, id,
                                        clock_mono_ms() + PROBE_MS / 2);
     }
@@ -428,7 +428,7 @@ static int check_empty(struct planner *planner,
     struct node_usage holdings;
     int rc;
 
-    if (node == NULL || node->incarnation == 0) {
+    if (node == nullptr || node->incarnation == 0) {
         return 0;
     }
     if (node->is_dead) {
@@ -550,7 +550,7 @@ static int assign_class(struct planner *planner,
                         const Gabion__ChangeNodeRequest *request,
                         struct errmsg *msg)
 {
-    struct cluster_map *before = NULL;
+    struct cluster_map *before = nullptr;
     int rc = cluster_map_decode(map, &before, msg);
 
     if (rc == 0) {
@@ -574,7 +574,7 @@ static int query_disks(struct planner *planner,
 
     ret_disks->n = 0;
     ret_disks->nodes = calloc(map->n_nodes, sizeof *ret_disks->nodes);
-    if (ret_disks->nodes != NULL) {
+    if (ret_disks->nodes != nullptr) {
         for (size_t i = 0; i < map->n_nodes; i++) {
             if (id_list_has32(request->zoned, request->n_zoned,
                               map->nodes[i].id)) {
@@ -636,7 +636,7 @@ static int change_node(struct planner *planner,
                        const Gabion__ChangeNodeRequest *request,
                        struct errmsg *msg)
 {
-    struct cluster_map *map = NULL;
+    struct cluster_map *map = nullptr;
     int rc = 0;
 
     if (request->change == GABION__NODE_CHANGE__NODE_CLASS) {

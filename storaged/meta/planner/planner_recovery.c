@@ -67,7 +67,7 @@ static void drop_removed_replicas(Gabion__Shard *shard,
     size_t n = 0;
 
     for (size_t i = 0; i < shard->n_replica_id; i++) {
-        if (cluster_map_node(map, shard->replica[i]) != NULL) {
+        if (cluster_map_node(map, shard->replica[i]) != nullptr) {
             shard->replica[n] = shard->replica[i];
             shard->replica_id[n++] = shard->replica_id[i];
         }
@@ -85,7 +85,7 @@ static int adopt(const struct planner_recovery *recovery,
     uint64_t latest_session = client_numbers_latest_session(map);
     Gabion__ClusterMap *copy = cluster_map_encode(other);
 
-    if (copy == NULL) {
+    if (copy == nullptr) {
         return -ENOMEM;
     }
     *map = *copy;
@@ -99,7 +99,7 @@ static int adopt(const struct planner_recovery *recovery,
             drop_removed_replicas(shard, other);
         }
     }
-    gabion__cluster_map__free_unpacked(copy, NULL);
+    gabion__cluster_map__free_unpacked(copy, nullptr);
     map->feature_level = MAX(map->feature_level, own.feature_level);
     map->version = own.version;
     /* Sessions may have been opened since the recovery, anywhere above its
@@ -138,7 +138,7 @@ static int pass_node(struct planner *planner,
                      const struct cluster_node *node)
 {
     static struct log_limit limit;
-    struct cluster_map *other = NULL;
+    struct cluster_map *other = nullptr;
     struct errmsg msg = { "" };
     bool is_done = false;
     uint64_t n_dropped;
@@ -255,7 +255,7 @@ static int pass_shard(struct planner *planner,
         return rc;
     }
     highest = reply->highest_session;
-    gabion__list_mounts_reply__free_unpacked(reply, NULL);
+    gabion__list_mounts_reply__free_unpacked(reply, nullptr);
     rc = read_next_session(planner, &next);
     return rc == 0 && highest >= next ? skip_sessions(planner, highest) : rc;
 }
@@ -285,7 +285,7 @@ static bool pass_shards(struct planner *planner, const struct cluster_map *map)
 static bool with_map(struct planner *planner,
                      bool (*step)(struct planner *, const struct cluster_map *))
 {
-    struct cluster_map *map = NULL;
+    struct cluster_map *map = nullptr;
     bool is_done = planner_read_map(planner, &map) == 0 && step(planner, map);
 
     cluster_map_unref(map);

@@ -47,7 +47,7 @@ static int64_t begin_move(struct planner *planner)
 {
     struct errmsg msg = { "" };
     uint64_t n_dropped;
-    int rc = planner_change(planner, edit_begin, NULL, &msg);
+    int rc = planner_change(planner, edit_begin, nullptr, &msg);
 
     if (rc != 0 &&
         log_limit_allow(&planner->slot_warnings, WARN_MS, &n_dropped)) {
@@ -64,17 +64,17 @@ static bool has_arrived(struct planner *planner, const struct cluster_map *map)
     const struct cluster_shard *shard = &map->shards[map->moves[0].to];
     const struct cluster_node *node =
         cluster_map_node(map, leader_search_node(&planner->polled, shard));
-    Gabion__ShardStatsReply *reply = NULL;
-    bool has = node != NULL && planner_nodes_is_up(planner, node->id) &&
+    Gabion__ShardStatsReply *reply = nullptr;
+    bool has = node != nullptr && planner_nodes_is_up(planner, node->id) &&
                CALL_SHARD_STATS(
                    TO_NODE(planner->job.host->rpc, map->id, node, CALL_MS),
                    &reply, .shard = shard->id) == 0 &&
                reply->moved >= map->moves[0].number;
 
-    if (reply == NULL || !reply->leads) {
+    if (reply == nullptr || !reply->leads) {
         (void)leader_search_advance(&planner->polled, shard, 0);
     }
-    gabion__shard_stats_reply__free_unpacked(reply, NULL);
+    gabion__shard_stats_reply__free_unpacked(reply, nullptr);
     return has;
 }
 

@@ -196,7 +196,7 @@ static int edit_spill(struct planner *planner,
 
     (void)planner;
     (void)msg;
-    if (table == NULL || table->spill == verdict->spill) {
+    if (table == nullptr || table->spill == verdict->spill) {
         return -EALREADY;
     }
     table->spill = verdict->spill;

@@ -143,13 +143,14 @@ static int check_lookup(struct meta_reader *reader,
 {
     const Gabion__LookupRequest *request = request_ptr;
     const Gabion__AttrReply *reply = reply_ptr;
-    int rc = meta_reader_check(reader, READ_LOCK_INODE, request->parent, NULL);
+    int rc =
+        meta_reader_check(reader, READ_LOCK_INODE, request->parent, nullptr);
 
     if (rc == 0) {
         rc = meta_reader_check(reader, READ_LOCK_NAME, request->parent,
                                &request->name);
     }
-    return rc == 0 && reply->attr != NULL
+    return rc == 0 && reply->attr != nullptr
                ? meta_reader_check_inode(reader, reply->attr->ino)
                : rc;
 }
@@ -163,7 +164,7 @@ int meta_read_lookup(struct meta_reader *reader,
     uint64_t epoch;
     int rc;
 
-    if (reply == NULL) {
+    if (reply == nullptr) {
         return -ENOMEM;
     }
     gabion__attr_reply__init(reply);
@@ -188,7 +189,7 @@ static int fill_attr(struct meta_reader *reader,
     const Gabion__GetAttrRequest *request = request_ptr;
     Gabion__AttrReply *reply = reply_ptr;
     const struct byte_set bytes =
-        request->awaits_turn && request->awaited != NULL
+        request->awaits_turn && request->awaited != nullptr
             ? byte_set_decode(request->awaited)
             : BYTE_SET_ALL;
     struct meta_inode inode;
@@ -222,7 +223,7 @@ static int fill_also(struct meta_reader *reader,
     int rc = 0;
 
     reply->also = calloc(request->n_also, sizeof(Gabion__Attr *));
-    if (reply->also == NULL) {
+    if (reply->also == nullptr) {
         return -ENOMEM;
     }
     for (size_t i = 0; (rc == 0 || rc == -ENOENT) && i < request->n_also; i++) {
@@ -255,7 +256,7 @@ static int check_also(struct meta_reader *reader,
         if (rc == 0) {
             reply->also[n++] = reply->also[i];
         } else {
-            gabion__attr__free_unpacked(reply->also[i], NULL);
+            gabion__attr__free_unpacked(reply->also[i], nullptr);
             first_rc = first_rc != 0 || rc == -EINPROGRESS ? first_rc : rc;
         }
     }
@@ -272,7 +273,7 @@ int meta_read_attr(struct meta_reader *reader,
     uint64_t epoch;
     int rc;
 
-    if (reply == NULL) {
+    if (reply == nullptr) {
         return -ENOMEM;
     }
     gabion__attr_reply__init(reply);
@@ -313,7 +314,7 @@ static int add_entry(struct meta_reader *reader,
     struct meta_inode inode;
     int rc;
 
-    if (entry == NULL) {
+    if (entry == nullptr) {
         return -ENOMEM;
     }
     entry->ino = meta_sql_u64(row, 1);
@@ -382,13 +383,13 @@ static int check_dir(struct meta_reader *reader,
     for (size_t i = 0; rc == 0 && i < reply->n_entry; i++) {
         Gabion__DirEntry *entry = reply->entry[i];
 
-        if (entry->attr == NULL) {
+        if (entry->attr == nullptr) {
             continue;
         }
         rc = meta_reader_check_inode(reader, entry->ino);
         if (rc == -EINPROGRESS) {
-            gabion__attr__free_unpacked(entry->attr, NULL);
-            entry->attr = NULL;
+            gabion__attr__free_unpacked(entry->attr, nullptr);
+            entry->attr = nullptr;
             rc = 0;
         }
     }
@@ -402,7 +403,7 @@ int meta_read_dir(struct meta_reader *reader,
     Gabion__ReadDirReply *reply = malloc(sizeof *reply);
     int rc = -EINVAL;
 
-    if (reply == NULL) {
+    if (reply == nullptr) {
         return -ENOMEM;
     }
     gabion__read_dir_reply__init(reply);
@@ -442,7 +443,7 @@ static int check_link(struct meta_reader *reader,
     const Gabion__ReadLinkRequest *request = request_ptr;
 
     (void)reply_ptr;
-    return meta_reader_check(reader, READ_LOCK_INODE, request->ino, NULL);
+    return meta_reader_check(reader, READ_LOCK_INODE, request->ino, nullptr);
 }
 
 int meta_read_link(struct meta_reader *reader,
@@ -452,7 +453,7 @@ int meta_read_link(struct meta_reader *reader,
     Gabion__ReadLinkReply *reply = malloc(sizeof *reply);
     int rc;
 
-    if (reply == NULL) {
+    if (reply == nullptr) {
         return -ENOMEM;
     }
     gabion__read_link_reply__init(reply);

@@ -75,7 +75,7 @@ int meta_read_reserved(
     struct meta_reserved ret_sums[META_RESERVED_POLICIES_MAX],
     size_t *ret_n)
 {
-    sqlite3_stmt *rows = NULL;
+    sqlite3_stmt *rows = nullptr;
     uint32_t level = 0;
     int rc = meta_migrate_read_level(&reader->sql, &level);
 
@@ -112,7 +112,7 @@ struct page {
 static int read_spans(struct page *page, const Gabion__ObjectUse *use)
 {
     size_t ends[2 * HOLDER_SNAPSHOT] = { 0 }; /* after the last such span */
-    sqlite3_stmt *rows = NULL;
+    sqlite3_stmt *rows = nullptr;
     int rc = meta_sql_query(
         &page->reader->sql, spans_query,
         SQL_VALUES(use->session, use->serial, page->is_importing), &rows);
@@ -124,7 +124,7 @@ static int read_spans(struct page *page, const Gabion__ObjectUse *use)
         uint32_t holders = (uint32_t)meta_sql_u64(rows, 2);
         size_t end = ends[holders];
 
-        assert(end == 0 || page->spans != NULL);
+        assert(end == 0 || page->spans != nullptr);
         page->n_rows++;
         if (end > 0 && page->spans[end - 1].to >= from) {
             page->spans[end - 1].to = MAX(page->spans[end - 1].to, to);
@@ -147,9 +147,9 @@ static int add_shared(struct page *page, const Gabion__ObjectUse *use)
     size_t size = page->n_spans * sizeof *page->spans;
     Gabion__ObjectUse *copy = ARRAY_GROW(&reply->shared, reply->n_shared) == 0
                                   ? malloc(sizeof *copy)
-                                  : NULL;
+                                  : nullptr;
 
-    if (copy == NULL) {
+    if (copy == nullptr) {
         return -ENOMEM;
     }
     *copy = *use;
@@ -158,7 +158,7 @@ static int add_shared(struct page *page, const Gabion__ObjectUse *use)
         return 0;
     }
     copy->span = malloc(size);
-    if (copy->span == NULL) {
+    if (copy->span == nullptr) {
         return -ENOMEM;
     }
     memcpy(copy->span, page->spans, size);
@@ -201,7 +201,7 @@ static int add_object(struct page *page, sqlite3_stmt *row)
 
 static int add_inline(struct meta_reader *reader, uint64_t sizes[ACCOUNTS])
 {
-    sqlite3_stmt *rows = NULL;
+    sqlite3_stmt *rows = nullptr;
     int rc = meta_sql_query(&reader->sql, inline_query, SQL_VALUES(INLINE_ROWS),
                             &rows);
 
@@ -238,18 +238,18 @@ static int read_page(struct page *page)
 {
     const Gabion__ReadAccountsRequest *request = page->request;
     Gabion__ReadAccountsReply *reply = page->reply;
-    Gabion__SlotState *state = NULL;
-    sqlite3_stmt *rows = NULL;
+    Gabion__SlotState *state = nullptr;
+    sqlite3_stmt *rows = nullptr;
     int rc = meta_slots_read_state(&page->reader->sql, &state);
 
     if (rc != 0) {
         return rc;
     }
     page->is_importing = state->phase == GABION__SLOT_PHASE__SLOTS_IMPORTING;
-    gabion__slot_state__free_unpacked(state, NULL);
+    gabion__slot_state__free_unpacked(state, nullptr);
     reply->plain = calloc(ACCOUNTS, sizeof *reply->plain);
     reply->compressed = calloc(ACCOUNTS, sizeof *reply->compressed);
-    if (reply->plain == NULL || reply->compressed == NULL) {
+    if (reply->plain == nullptr || reply->compressed == nullptr) {
         return -ENOMEM;
     }
     reply->n_plain = reply->n_compressed = ACCOUNTS;
@@ -274,7 +274,7 @@ int meta_read_accounts(struct meta_reader *reader,
     struct page page = { .reader = reader, .request = request, .reply = reply };
     int rc = -EINVAL;
 
-    if (reply == NULL) {
+    if (reply == nullptr) {
         return -ENOMEM;
     }
     gabion__read_accounts_reply__init(reply);

@@ -92,7 +92,7 @@ static const struct table policy_tables[] = {
       visit_policy, false },
     { "SELECT id, policy, 0 FROM old_inode WHERE id >= ?1 ORDER BY id",
       visit_policy, false },
-    { NULL, NULL, false }, /* the stored objects: see note_stored() */
+    { nullptr, nullptr, false }, /* the stored objects: see note_stored() */
 };
 
 static const struct table realm_tables[] = {
@@ -109,7 +109,7 @@ static const struct table realm_tables[] = {
 static int read_rows(const struct search *search, const struct table *table)
 {
     uint64_t *from = &search->reply->from;
-    sqlite3_stmt *rows = NULL;
+    sqlite3_stmt *rows = nullptr;
     int rc = 0;
 
     for (unsigned i = 0; i < META_CENSUS_ROWS && rc == 0; i++) {
@@ -147,7 +147,7 @@ static int step(struct meta_reader *reader,
                 const Gabion__CensusRequest *request,
                 Gabion__CensusReply *reply)
 {
-    struct search search = { &reader->sql, request->width_max, NULL, reply,
+    struct search search = { &reader->sql, request->width_max, nullptr, reply,
                              request->disk_class };
     const struct table *tables = policy_tables;
     size_t n_tables = sizeof policy_tables / sizeof *tables;
@@ -158,7 +158,7 @@ static int step(struct meta_reader *reader,
             return -EINVAL;
         }
         search.realms = malloc(sizeof *search.realms);
-        if (search.realms == NULL) {
+        if (search.realms == nullptr) {
             return -ENOMEM;
         }
         memcpy(search.realms, request->realms.data, sizeof *search.realms);
@@ -172,7 +172,7 @@ static int step(struct meta_reader *reader,
     }
     reply->table = request->table;
     reply->from = request->from;
-    rc = tables[reply->table].query != NULL
+    rc = tables[reply->table].query != nullptr
              ? read_rows(&search, &tables[reply->table])
              : note_stored(reader, &search);
     if (rc == -ENOENT) {
@@ -190,7 +190,7 @@ int meta_read_census(struct meta_reader *reader,
     Gabion__CensusReply *reply = malloc(sizeof *reply);
     int rc;
 
-    if (reply == NULL) {
+    if (reply == nullptr) {
         return -ENOMEM;
     }
     gabion__census_reply__init(reply);
@@ -206,7 +206,7 @@ static int find_outdated(struct meta_sql *sql,
 {
     uint32_t k = search->coding_index % EC_K_MAX + 1;
     uint32_t m = search->coding_index / EC_K_MAX;
-    sqlite3_stmt *rows = NULL;
+    sqlite3_stmt *rows = nullptr;
     int rc = meta_sql_query(
         sql,
         "SELECT o.session, o.serial, policy, nlink > 0 AND (mode >> 32) & ?5 = "

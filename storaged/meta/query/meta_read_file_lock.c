@@ -10,7 +10,7 @@ static Gabion__LockFile *lock_of_row(sqlite3_stmt *row,
 {
     Gabion__LockFile *lock = malloc(sizeof *lock);
 
-    if (lock != NULL) {
+    if (lock != nullptr) {
         gabion__lock_file__init(lock);
         lock->ino = wanted->ino;
         lock->whole = wanted->whole;
@@ -72,7 +72,7 @@ static int fill(struct meta_reader *reader,
     reply->session = meta_sql_u64(row, 0);
     reply->lock = lock_of_row(row, wanted);
     (void)sqlite3_reset(row);
-    return reply->lock != NULL ? 0 : -ENOMEM;
+    return reply->lock != nullptr ? 0 : -ENOMEM;
 }
 
 static int find(struct meta_reader *reader,
@@ -105,13 +105,13 @@ int meta_read_file_lock(struct meta_reader *reader,
     Gabion__FindLockReply *reply = malloc(sizeof *reply);
     int rc;
 
-    if (reply == NULL) {
+    if (reply == nullptr) {
         return -ENOMEM;
     }
     gabion__find_lock_reply__init(reply);
-    rc = meta_reader_run(reader, find, NULL, request, reply);
+    rc = meta_reader_run(reader, find, nullptr, request, reply);
     if (rc != 0 && rc != -EINPROGRESS) {
-        gabion__find_lock_reply__free_unpacked(reply, NULL);
+        gabion__find_lock_reply__free_unpacked(reply, nullptr);
         return rc;
     }
     reply->error = -rc;

@@ -20,7 +20,7 @@ static int add_object(Gabion__ListObjectsReply *reply,
     Gabion__ObjectInfo *info = malloc(sizeof *info);
     uint8_t id[OBJECT_ID_SIZE];
 
-    if (info == NULL) {
+    if (info == nullptr) {
         return -ENOMEM;
     }
     gabion__object_info__init(info);
@@ -46,7 +46,8 @@ static int list_objects(struct meta_reader *reader,
 
     reply->object = calloc(request->limit, sizeof(Gabion__ObjectInfo *));
     reply->marked = calloc(request->limit, sizeof *reply->marked);
-    if (objects == NULL || reply->object == NULL || reply->marked == NULL) {
+    if (objects == nullptr || reply->object == nullptr ||
+        reply->marked == nullptr) {
         free(objects);
         return -ENOMEM;
     }
@@ -54,7 +55,7 @@ static int list_objects(struct meta_reader *reader,
         object_id_decode(request->after.data, &after);
     }
     rc = meta_read_used_objects(reader, request->with_borrowed,
-                                request->after.len > 0 ? &after : NULL,
+                                request->after.len > 0 ? &after : nullptr,
                                 request->limit, objects, &n);
     for (size_t i = 0; i < n && rc == 0; i++) {
         rc = add_object(reply, &objects[i]);
@@ -71,13 +72,13 @@ int meta_read_objects_list(struct meta_reader *reader,
     Gabion__ListObjectsReply *reply = malloc(sizeof *reply);
     int rc;
 
-    if (reply == NULL) {
+    if (reply == nullptr) {
         return -ENOMEM;
     }
     gabion__list_objects_reply__init(reply);
     rc = list_objects(reader, request, reply);
     if (rc != 0) {
-        gabion__list_objects_reply__free_unpacked(reply, NULL);
+        gabion__list_objects_reply__free_unpacked(reply, nullptr);
         return rc;
     }
     *ret_reply = reply;
@@ -175,7 +176,7 @@ static int take_extent(struct meta_reader *reader,
         return 0;
     }
     extent = WIRE_ADD(reply, extent, found_extent);
-    if (extent == NULL) {
+    if (extent == nullptr) {
         return -ENOMEM;
     }
     extent->ino = meta_sql_u64(row, 0);
@@ -191,10 +192,10 @@ int meta_read_find_extents(struct meta_reader *reader,
                            Gabion__FindExtentsReply **ret_reply)
 {
     Gabion__FindExtentsReply *reply = malloc(sizeof *reply);
-    sqlite3_stmt *rows = NULL;
+    sqlite3_stmt *rows = nullptr;
     int rc;
 
-    if (reply == NULL) {
+    if (reply == nullptr) {
         return -ENOMEM;
     }
     gabion__find_extents_reply__init(reply);
@@ -208,7 +209,7 @@ int meta_read_find_extents(struct meta_reader *reader,
     (void)sqlite3_reset(rows);
     reply->end = rc == -ENOENT;
     if (rc != 0 && rc != -ENOENT) {
-        gabion__find_extents_reply__free_unpacked(reply, NULL);
+        gabion__find_extents_reply__free_unpacked(reply, nullptr);
         return rc;
     }
     *ret_reply = reply;
@@ -225,11 +226,11 @@ static int take_name(sqlite3_stmt *row,
     uint64_t ino = meta_sql_u64(row, 2);
     Gabion__FoundName *found;
 
-    if (SEARCH(request->ino, request->n_ino, by_u64, ino) == NULL) {
+    if (SEARCH(request->ino, request->n_ino, by_u64, ino) == nullptr) {
         return 0;
     }
     found = WIRE_ADD(reply, found, found_name);
-    if (found == NULL) {
+    if (found == nullptr) {
         return -ENOMEM;
     }
     found->ino = ino;
@@ -282,11 +283,11 @@ int meta_read_find_names(struct meta_reader *reader,
     Gabion__FindNamesReply *reply = malloc(sizeof *reply);
     int rc;
 
-    if (reply == NULL) {
+    if (reply == nullptr) {
         return -ENOMEM;
     }
     gabion__find_names_reply__init(reply);
-    rc = meta_reader_run_in(reader, request->snapshot, fill_names, NULL,
+    rc = meta_reader_run_in(reader, request->snapshot, fill_names, nullptr,
                             request, reply);
     return meta_reader_finish(rc, &reply->base, &reply->error, ret_reply);
 }

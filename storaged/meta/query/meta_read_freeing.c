@@ -18,7 +18,7 @@ int meta_read_sized_orphans(struct meta_reader *reader,
                             struct meta_orphan *ret_orphans,
                             size_t *ret_n)
 {
-    sqlite3_stmt *rows = NULL;
+    sqlite3_stmt *rows = nullptr;
     uint32_t level = 0;
     int rc = meta_migrate_read_level(&reader->sql, &level);
 
@@ -44,7 +44,7 @@ int meta_read_has_new_trash(struct meta_reader *reader, bool *ret_has)
     int64_t has = 0;
     int rc = meta_sql_fetch(
         &reader->sql, "SELECT EXISTS (SELECT 1 FROM trash WHERE until_ms = 0)",
-        NULL, 0, &has);
+        nullptr, 0, &has);
 
     *ret_has = has != 0;
     return rc;
@@ -66,21 +66,22 @@ int meta_read_claim(struct meta_reader *reader,
 
 int meta_read_move_progress(struct meta_reader *reader, uint64_t *ret_progress)
 {
-    Gabion__SlotState *state = NULL;
+    Gabion__SlotState *state = nullptr;
     int rc = meta_slots_is_moving(reader->db)
                  ? meta_slots_read_state(&reader->sql, &state)
                  : 0;
-    const Gabion__SlotCursor *cursor = state != NULL ? state->cursor : NULL;
+    const Gabion__SlotCursor *cursor =
+        state != nullptr ? state->cursor : nullptr;
 
-    *ret_progress = state != NULL ? state->phase : 0;
+    *ret_progress = state != nullptr ? state->phase : 0;
     if (*ret_progress == GABION__SLOT_PHASE__SLOTS_PURGING) {
         *ret_progress = META_MOVE_PURGES;
-    } else if (*ret_progress != 0 && cursor != NULL) {
+    } else if (*ret_progress != 0 && cursor != nullptr) {
         /* After the scan, chunks without rows go on while the source drains. */
         *ret_progress += cursor->table != SLOT_CURSOR_END ? cursor->n_chunks
                                                           : cursor->change;
     }
-    gabion__slot_state__free_unpacked(state, NULL);
+    gabion__slot_state__free_unpacked(state, nullptr);
     return rc;
 }
 

@@ -8,7 +8,7 @@
 
 int meta_read_holds(struct meta_reader *reader, struct meta_holds *ret_holds)
 {
-    sqlite3_stmt *row = meta_reader_statement(reader, READ_HOLDS, NULL, 0);
+    sqlite3_stmt *row = meta_reader_statement(reader, READ_HOLDS, nullptr, 0);
     int rc = meta_sql_row(row);
 
     *ret_holds = (struct meta_holds){ 0 };
@@ -36,7 +36,7 @@ int meta_read_any_covered(struct meta_reader *reader,
         const int64_t values[] = { (int64_t)ids[i].session,
                                    (int64_t)ids[i].serial, is_borrowed };
 
-        rc = meta_reader_integer(reader, READ_IS_COVERED, values, 3, NULL);
+        rc = meta_reader_integer(reader, READ_IS_COVERED, values, 3, nullptr);
         *ret_any = rc == 0;
         rc = rc == -ENOENT ? 0 : rc;
     }
@@ -55,7 +55,7 @@ int meta_read_is_parked(struct meta_reader *reader,
     int rc =
         is_fast(id)
             ? meta_reader_integer(reader, READ_IS_KEPT,
-                                  SQL_VALUES(id->session, id->serial), NULL)
+                                  SQL_VALUES(id->session, id->serial), nullptr)
             : -ENOENT;
 
     *ret_is_parked = rc == 0;
@@ -101,7 +101,7 @@ int meta_read_hold_stats(struct meta_reader *reader,
     if (rc != 0 || holds.kept_size == 0 || stats->n_lost == 0) {
         return rc;
     }
-    row = meta_reader_statement(reader, READ_REPAIR_STATS, NULL, 0);
+    row = meta_reader_statement(reader, READ_REPAIR_STATS, nullptr, 0);
     rc = meta_sql_row(row);
     if (rc == 0) {
         stats->n_repair = meta_sql_u64(row, 0);

@@ -54,7 +54,7 @@ int meta_read_inline_of_file(struct meta_reader *reader,
     sqlite3_stmt *rows;
     int rc = 0;
 
-    *ret_items = NULL;
+    *ret_items = nullptr;
     *ret_n = 0;
     rows = meta_reader_statement(
         reader, READ_INLINE_OF_FILE,
@@ -63,7 +63,7 @@ int meta_read_inline_of_file(struct meta_reader *reader,
         struct meta_inline_item item = to_item(rows);
         const void *bytes = sqlite3_column_blob(rows, 9);
 
-        item.is_in_row = bytes != NULL && item.length <= sizeof item.bytes &&
+        item.is_in_row = bytes != nullptr && item.length <= sizeof item.bytes &&
                          item.length == (uint64_t)sqlite3_column_bytes(rows, 9);
         if (item.is_in_row) {
             memcpy(item.bytes, bytes, item.length);
@@ -98,7 +98,7 @@ int meta_read_old_inline_items(struct meta_reader *reader,
                                struct meta_inline_item *ret_items,
                                size_t *ret_n)
 {
-    sqlite3_stmt *rows = NULL;
+    sqlite3_stmt *rows = nullptr;
     int rc;
 
     *ret_n = 0;
@@ -123,7 +123,7 @@ int meta_read_old_inline_bytes(struct meta_reader *reader,
                                const struct meta_inline_item *item,
                                ProtobufCBinaryData *ret_bytes)
 {
-    sqlite3_stmt *row = NULL;
+    sqlite3_stmt *row = nullptr;
     int rc = meta_sql_query(
         &reader->sql,
         "SELECT coalesce(data, (" META_INLINE_BYTES ")) FROM old_extent"
@@ -143,7 +143,8 @@ int meta_read_old_inline_bytes(struct meta_reader *reader,
 int meta_read_inline_is_upgrading(struct meta_reader *reader,
                                   bool *ret_is_upgrading)
 {
-    int rc = meta_reader_integer(reader, READ_INLINE_UPGRADE, NULL, 0, NULL);
+    int rc =
+        meta_reader_integer(reader, READ_INLINE_UPGRADE, nullptr, 0, nullptr);
 
     *ret_is_upgrading = rc == 0;
     return rc == -ENOENT ? 0 : rc;

@@ -37,7 +37,7 @@ static int add_extent(struct meta_reader *reader,
     size_t index;
     int rc;
 
-    if (extent == NULL) {
+    if (extent == nullptr) {
         return -ENOMEM;
     }
     extent->offset = meta_sql_u64(row, 0);
@@ -80,7 +80,7 @@ static int read_object(struct meta_reader *reader,
     info->missing = (uint32_t)sqlite3_column_int64(row, 4);
     (void)sqlite3_reset(row);
     info->id.data = malloc(OBJECT_ID_SIZE);
-    if (info->id.data == NULL) {
+    if (info->id.data == nullptr) {
         return -ENOMEM;
     }
     info->id.len = OBJECT_ID_SIZE;
@@ -97,7 +97,7 @@ static int add_objects(struct meta_reader *reader,
     for (size_t i = 0; rc == 0 && i < objects->n; i++) {
         Gabion__ObjectInfo *info = WIRE_ADD(reply, object, object_info);
 
-        if (info == NULL) {
+        if (info == nullptr) {
             return -ENOMEM;
         }
         rc = read_object(reader, &objects->changes[i].id, info);
@@ -209,7 +209,7 @@ static int add_preallocated(struct meta_reader *reader,
 {
     reply->preallocated =
         calloc(META_PREALLOC_RANGES_MAX, 2 * sizeof *reply->preallocated);
-    return reply->preallocated != NULL
+    return reply->preallocated != nullptr
                ? meta_prealloc_list(&reader->sql, inode, reply->preallocated,
                                     &reply->n_preallocated)
                : -ENOMEM;
@@ -281,7 +281,7 @@ static int check_layout(struct meta_reader *reader,
     const Gabion__GetLayoutRequest *request = request_ptr;
 
     (void)reply_ptr;
-    return meta_reader_check(reader, READ_LOCK_INODE, request->ino, NULL);
+    return meta_reader_check(reader, READ_LOCK_INODE, request->ino, nullptr);
 }
 
 static int read_layout(struct meta_reader *reader,
@@ -291,7 +291,7 @@ static int read_layout(struct meta_reader *reader,
     Gabion__GetLayoutReply *reply = malloc(sizeof *reply);
     int rc = -EINVAL;
 
-    if (reply == NULL) {
+    if (reply == nullptr) {
         return -ENOMEM;
     }
     gabion__get_layout_reply__init(reply);
@@ -309,7 +309,7 @@ static size_t add_also(struct meta_reader *reader,
                        uint64_t ino,
                        Gabion__GetLayoutReply *reply)
 {
-    ProtobufCBinaryData packed = { 0, NULL };
+    ProtobufCBinaryData packed = { 0, nullptr };
     Gabion__GetLayoutReply *other;
 
     if (read_layout(reader,
@@ -323,11 +323,11 @@ static size_t add_also(struct meta_reader *reader,
     if (other->error == 0 && other->end) {
         packed.data = malloc(gabion__get_layout_reply__get_packed_size(other));
     }
-    if (packed.data != NULL) {
+    if (packed.data != nullptr) {
         packed.len = gabion__get_layout_reply__pack(other, packed.data);
         reply->also[reply->n_also++] = packed;
     }
-    gabion__get_layout_reply__free_unpacked(other, NULL);
+    gabion__get_layout_reply__free_unpacked(other, nullptr);
     return packed.len;
 }
 
@@ -345,8 +345,8 @@ int meta_read_layout(struct meta_reader *reader,
     if (reply->error == 0 && request->n_also > 0) {
         reply->also = calloc(request->n_also, sizeof *reply->also);
     }
-    for (size_t i = 0;
-         reply->also != NULL && i < request->n_also && size < LAYOUT_INLINE_MAX;
+    for (size_t i = 0; reply->also != nullptr && i < request->n_also &&
+                       size < LAYOUT_INLINE_MAX;
          i++) {
         size += add_also(reader, request, request->also[i], reply);
     }

@@ -7,11 +7,11 @@ int meta_read_mounts(struct meta_reader *reader,
                      meta_mount_cb *take,
                      void *context)
 {
-    sqlite3_stmt *rows = NULL;
+    sqlite3_stmt *rows = nullptr;
     int rc = sqlite3_prepare_v2(
         reader->sql.handle,
         "SELECT id, CAST(host AS TEXT), opened_ns FROM session ORDER BY id", -1,
-        &rows, NULL);
+        &rows, nullptr);
 
     if (rc != SQLITE_OK) {
         return meta_sql_fail(reader->sql.handle, rc);
@@ -19,7 +19,7 @@ int meta_read_mounts(struct meta_reader *reader,
     SQL_FOR_ROWS (rows, &rc) {
         const char *host = (const char *)sqlite3_column_text(rows, 1);
 
-        rc = take(context, meta_sql_u64(rows, 0), host != NULL ? host : "",
+        rc = take(context, meta_sql_u64(rows, 0), host != nullptr ? host : "",
                   sqlite3_column_int64(rows, 2));
     }
     (void)sqlite3_finalize(rows);
@@ -30,11 +30,11 @@ int meta_read_idle_sessions(struct meta_reader *reader,
                             void (*visit)(void *context, uint64_t session),
                             void *context)
 {
-    sqlite3_stmt *rows = NULL;
+    sqlite3_stmt *rows = nullptr;
     int rc = sqlite3_prepare_v2(
         reader->sql.handle,
         "SELECT value FROM meta WHERE key > 'idle:' AND key < 'idle;'", -1,
-        &rows, NULL);
+        &rows, nullptr);
 
     if (rc != SQLITE_OK) {
         return meta_sql_fail(reader->sql.handle, rc);
@@ -53,7 +53,7 @@ int meta_read_dormant_sessions(struct meta_reader *reader,
                                              uint64_t next_orphan),
                                void *context)
 {
-    sqlite3_stmt *rows = NULL;
+    sqlite3_stmt *rows = nullptr;
     int rc = meta_sql_query(
         &reader->sql,
         "SELECT CAST(substr(key, 9) AS INTEGER) AS session, value FROM meta"
@@ -68,7 +68,8 @@ int meta_read_dormant_sessions(struct meta_reader *reader,
 
 int meta_read_next_session(struct meta_reader *reader, uint64_t *ret_number)
 {
-    return meta_reader_integer(reader, READ_NEXT_SESSION, NULL, 0, ret_number);
+    return meta_reader_integer(reader, READ_NEXT_SESSION, nullptr, 0,
+                               ret_number);
 }
 
 int meta_read_highest_session(struct meta_reader *reader, uint64_t *ret_number)

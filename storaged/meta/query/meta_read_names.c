@@ -29,12 +29,12 @@ static int add_changed(void *context, const char *name)
         return -ERANGE;
     }
     entry = WIRE_ADD(reply, changed, dir_entry);
-    if (entry == NULL) {
+    if (entry == nullptr) {
         return -ENOMEM;
     }
     entry->name =
         (ProtobufCBinaryData){ strlen(name), (uint8_t *)strdup(name) };
-    return entry->name.data != NULL ? 0 : -ENOMEM;
+    return entry->name.data != nullptr ? 0 : -ENOMEM;
 }
 
 /* Fill in the present state of a changed name. */
@@ -96,12 +96,12 @@ static int add_changes(struct meta_reader *reader,
                            add_changed, reply);
 
     if (rc == 0 && reply->n_changed > 0) {
-        rc = meta_reader_run(reader, resolve_all, NULL, request, reply);
+        rc = meta_reader_run(reader, resolve_all, nullptr, request, reply);
     }
     reply->has_changes = rc == 0;
     while (rc != 0 && reply->n_changed > 0) {
         gabion__dir_entry__free_unpacked(reply->changed[--reply->n_changed],
-                                         NULL);
+                                         nullptr);
     }
     return rc == -ERANGE ? 0 : rc;
 }
@@ -122,7 +122,7 @@ static void push_subdirectories(struct walk *walk,
     for (size_t i = page->n_entry; i-- > 0;) {
         const Gabion__DirEntry *entry = page->entry[i];
 
-        if (S_ISDIR(entry->mode) && entry->attr != NULL &&
+        if (S_ISDIR(entry->mode) && entry->attr != nullptr &&
             ino_realm(entry->ino) == ino_realm(parent) &&
             walk->n < sizeof walk->inos / sizeof *walk->inos) {
             walk->inos[walk->n++] = entry->ino;
@@ -142,12 +142,12 @@ static Gabion__ReadDirReply *read_ahead(struct meta_reader *reader,
     request.limit = SUBTREE_PAGE;
     request.plus = true;
     if (meta_read_dir(reader, &request, &page) != 0) {
-        return NULL;
+        return nullptr;
     }
     (void)meta_reader_take_conflict(reader); /* not worth a recall */
     if (page->error != 0) {
-        gabion__read_dir_reply__free_unpacked(page, NULL);
-        return NULL;
+        gabion__read_dir_reply__free_unpacked(page, nullptr);
+        return nullptr;
     }
     return page;
 }
@@ -162,7 +162,7 @@ static int add_subtree(struct meta_reader *reader,
 
     reply->subtree =
         calloc(limit / SUBTREE_DIR_COST + 1, sizeof(Gabion__ReadDirReply *));
-    if (walk == NULL || reply->subtree == NULL) {
+    if (walk == nullptr || reply->subtree == nullptr) {
         free(walk);
         return -ENOMEM;
     }
@@ -175,7 +175,7 @@ static int add_subtree(struct meta_reader *reader,
         uint64_t ino = walk->inos[--walk->n];
         Gabion__ReadDirReply *page = read_ahead(reader, *request, ino);
 
-        if (page != NULL) {
+        if (page != nullptr) {
             page->version = reply->version;
             reply->subtree[reply->n_subtree++] = page;
             push_subdirectories(walk, ino, page);

@@ -95,7 +95,7 @@ static int make_filter(const struct scan *scan, ProtobufCBinaryData *ret_filter)
     size_t size = MAX(scan->n * NAME_FILTER_BYTES_PER_NAME, FILTER_SIZE_MIN);
     uint8_t *filter = calloc(size, 1);
 
-    if (filter == NULL) {
+    if (filter == nullptr) {
         return -ENOMEM;
     }
     for (size_t i = 0; i < scan->n; i++) {

@@ -43,7 +43,7 @@ static sqlite3_stmt *select_objects(struct meta_reader *reader,
     static const struct object_id first = { 0, 0 };
     int64_t owner = with_borrowed ? -1 : (int64_t)reader->db->id.shard;
 
-    if (after == NULL) {
+    if (after == nullptr) {
         after = &first;
     }
     return meta_reader_statement(
@@ -76,7 +76,7 @@ int meta_read_last_object(struct meta_reader *reader,
                           uint64_t session,
                           struct object_id *ret_id)
 {
-    sqlite3_stmt *row = NULL;
+    sqlite3_stmt *row = nullptr;
     int rc = meta_sql_query(&reader->sql,
                             "SELECT session, serial FROM object"
                             " WHERE session <= ?1"
@@ -114,7 +114,7 @@ int meta_read_recent_objects(struct meta_reader *reader,
                              int64_t since_ms,
                              struct meta_object_list *ret_list)
 {
-    *ret_list = (struct meta_object_list){ .ids = NULL };
+    *ret_list = (struct meta_object_list){ .ids = nullptr };
     return recent_objects_list(&reader->db->recent, since_ms, &ret_list->ids,
                                &ret_list->n_ids);
 }
@@ -152,7 +152,7 @@ int meta_read_repairs(struct meta_reader *reader,
 {
     static const struct meta_stored_object first = { .margin = INT32_MIN };
 
-    if (after == NULL) {
+    if (after == nullptr) {
         after = &first;
     }
     return read_rows(
@@ -212,7 +212,7 @@ int meta_read_target_layout(struct meta_reader *reader,
                             uint64_t *ret_layout,
                             uint64_t *ret_pass)
 {
-    sqlite3_stmt *row = meta_reader_statement(reader, READ_LAYOUT, NULL, 0);
+    sqlite3_stmt *row = meta_reader_statement(reader, READ_LAYOUT, nullptr, 0);
     int rc = meta_sql_row(row);
 
     if (rc != 0) {

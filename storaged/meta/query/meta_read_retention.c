@@ -25,12 +25,12 @@ int meta_read_retention(struct meta_reader *reader,
         return rc == -ENOENT ? -EBADMSG : rc;
     }
     info->retention = malloc(sizeof *info->retention);
-    if (info->retention != NULL) {
+    if (info->retention != nullptr) {
         meta_retention_from_row(row, info->retention);
         info->retention->is_copy = (inode->flags & META_INODE_COPIED) != 0;
     }
     (void)sqlite3_reset(row);
-    return info->retention != NULL ? 0 : -ENOMEM;
+    return info->retention != nullptr ? 0 : -ENOMEM;
 }
 
 static int find_end(struct meta_reader *reader,
@@ -38,7 +38,7 @@ static int find_end(struct meta_reader *reader,
                     void *reply)
 {
     sqlite3_stmt *rows =
-        meta_reader_statement(reader, READ_RETENTION_END, NULL, 0);
+        meta_reader_statement(reader, READ_RETENTION_END, nullptr, 0);
     int64_t *until_ms = reply;
     int rc = 0;
 
@@ -57,5 +57,5 @@ static int find_end(struct meta_reader *reader,
 int meta_read_retention_end(struct meta_reader *reader, int64_t *ret_until_ms)
 {
     *ret_until_ms = 0;
-    return meta_reader_run(reader, find_end, NULL, NULL, ret_until_ms);
+    return meta_reader_run(reader, find_end, nullptr, nullptr, ret_until_ms);
 }

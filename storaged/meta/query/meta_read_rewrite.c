@@ -35,7 +35,7 @@ bool meta_is_worn(uint64_t size, uint64_t live)
 /* Replace `live` by the number of bytes that have an extent. */
 static int count_distinct(struct meta_reader *reader, struct meta_worn *object)
 {
-    sqlite3_stmt *rows = NULL;
+    sqlite3_stmt *rows = nullptr;
     uint64_t end = 0;
     int rc = meta_sql_query(
         &reader->sql,
@@ -67,7 +67,7 @@ int meta_read_worn(struct meta_reader *reader,
     bool can_share =
         meta_db_feature_level(reader->db) >= FEATURE_LEVEL_DORMANCY;
     struct meta_holds holds;
-    sqlite3_stmt *rows = NULL;
+    sqlite3_stmt *rows = nullptr;
     int rc = meta_read_holds(reader, &holds);
 
     if (rc == 0) {
@@ -75,7 +75,7 @@ int meta_read_worn(struct meta_reader *reader,
                             can_share ? worn
                                       : "SELECT session, serial, size, live, 0"
                                         " FROM object WHERE live < size",
-                            NULL, 0, &rows);
+                            nullptr, 0, &rows);
     }
     SQL_FOR_ROWS (rows, &rc) {
         struct meta_worn object = { .id = meta_sql_object(rows, 0),
@@ -218,7 +218,7 @@ int meta_read_small_pieces(struct meta_reader *reader,
                                (int64_t)after->ino,  (int64_t)after->offset,
                                (int64_t)after->died, (int64_t)limit,
                                META_INLINE_MAX };
-    sqlite3_stmt *rows = NULL;
+    sqlite3_stmt *rows = nullptr;
     int rc = meta_sql_query(&reader->sql, small_pieces, values, 7, &rows);
 
     *ret_n = 0;
@@ -274,7 +274,8 @@ int meta_read_skip_unnoted(struct meta_reader *reader,
 
 int meta_read_next_object(struct meta_reader *reader, uint64_t *ret_number)
 {
-    int rc = meta_reader_integer(reader, READ_NEXT_OBJECT, NULL, 0, ret_number);
+    int rc =
+        meta_reader_integer(reader, READ_NEXT_OBJECT, nullptr, 0, ret_number);
 
     return rc == -ENOENT ? -EBADMSG : rc;
 }
@@ -315,7 +316,7 @@ int meta_read_of_tier(struct meta_reader *reader,
                       struct object_id *ret_ids,
                       size_t *ret_n)
 {
-    sqlite3_stmt *rows = NULL;
+    sqlite3_stmt *rows = nullptr;
     int rc = meta_sql_query(
         &reader->sql,
         tier == META_TIER_NARROW               ? narrow
@@ -337,7 +338,7 @@ int meta_read_uses(struct meta_reader *reader,
                    void (*visit)(void *context, const struct meta_use *use),
                    void *context)
 {
-    sqlite3_stmt *rows = NULL;
+    sqlite3_stmt *rows = nullptr;
     int rc = meta_sql_query(&reader->sql, uses,
                             SQL_VALUES(id->session, id->serial), &rows);
 
@@ -375,7 +376,7 @@ int meta_read_object_piece(struct meta_reader *reader,
                            const struct object_id *id,
                            struct meta_piece *ret_piece)
 {
-    sqlite3_stmt *rows = NULL;
+    sqlite3_stmt *rows = nullptr;
     size_t n = 0;
     int rc = meta_sql_query(&reader->sql,
                             ALL_OF_OBJECT " FROM object WHERE session = ?1"
@@ -393,7 +394,7 @@ int meta_read_member(struct meta_reader *reader,
                      uint32_t policy,
                      struct meta_member *ret_member)
 {
-    sqlite3_stmt *rows = NULL;
+    sqlite3_stmt *rows = nullptr;
     bool is_found = false;
     int rc = meta_sql_query(&reader->sql, members,
                             SQL_VALUES(id->session, id->serial), &rows);
@@ -419,7 +420,7 @@ int meta_read_loan_number(struct meta_reader *reader,
                           uint32_t borrower,
                           uint64_t *ret_number)
 {
-    sqlite3_stmt *rows = NULL;
+    sqlite3_stmt *rows = nullptr;
     int rc =
         meta_sql_query(&reader->sql,
                        "SELECT number FROM loan"

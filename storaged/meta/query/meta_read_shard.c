@@ -92,7 +92,7 @@ static int count_narrow(struct meta_reader *reader,
                             " object WHERE live > 0 AND " META_IS_NARROW
                             " AND (session, serial) NOT IN (SELECT "
                             "session, serial FROM kept)",
-                            NULL, 0, sums);
+                            nullptr, 0, sums);
 
     reply->n_narrow = (uint64_t)sums[0];
     reply->narrow_size = (uint64_t)sums[1];
@@ -102,11 +102,11 @@ static int count_narrow(struct meta_reader *reader,
 int meta_read_stats(struct meta_reader *reader,
                     Gabion__ShardStatsReply **ret_reply)
 {
-    sqlite3_stmt *row = meta_reader_statement(reader, READ_STATS, NULL, 0);
+    sqlite3_stmt *row = meta_reader_statement(reader, READ_STATS, nullptr, 0);
     Gabion__ShardStatsReply *reply = malloc(sizeof *reply);
     int rc;
 
-    if (reply == NULL) {
+    if (reply == nullptr) {
         return -ENOMEM;
     }
     gabion__shard_stats_reply__init(reply);
@@ -126,7 +126,7 @@ int meta_read_stats(struct meta_reader *reader,
         reply->n_rewrite = meta_sql_u64(row, 11) + meta_sql_u64(row, 12);
         (void)sqlite3_reset(row);
         reply->policy = calloc(META_POLICIES_MAX, sizeof *reply->policy);
-        rc = reply->policy != NULL
+        rc = reply->policy != nullptr
                  ? meta_read_policies(reader, reply->policy, &reply->n_policy)
                  : -ENOMEM;
     }
@@ -143,7 +143,7 @@ int meta_read_stats(struct meta_reader *reader,
         reply->snapshot_size = history.size;
     }
     if (rc != 0) {
-        gabion__shard_stats_reply__free_unpacked(reply, NULL);
+        gabion__shard_stats_reply__free_unpacked(reply, nullptr);
         return rc == -ENOENT ? -EBADMSG : rc;
     }
     *ret_reply = reply;
@@ -179,7 +179,8 @@ int meta_read_expired(struct meta_reader *reader,
                                    uint64_t next_orphan),
                       void *context)
 {
-    sqlite3_stmt *rows = meta_reader_statement(reader, READ_EXPIRED, NULL, 0);
+    sqlite3_stmt *rows =
+        meta_reader_statement(reader, READ_EXPIRED, nullptr, 0);
     int rc = 0;
 
     SQL_FOR_ROWS (rows, &rc) {
@@ -198,7 +199,7 @@ int meta_read_garbage(struct meta_reader *reader,
     sqlite3_stmt *rows;
     int rc = 0;
 
-    if (after != NULL) {
+    if (after != nullptr) {
         object_id_decode(after->object, &above);
     }
     rows = meta_reader_statement(
@@ -215,7 +216,7 @@ int meta_read_garbage(struct meta_reader *reader,
 
 int meta_read_next_mark(struct meta_reader *reader, uint64_t *ret_mark)
 {
-    int rc = meta_reader_integer(reader, READ_NEXT_MARK, NULL, 0, ret_mark);
+    int rc = meta_reader_integer(reader, READ_NEXT_MARK, nullptr, 0, ret_mark);
 
     return rc == -ENOENT ? -EBADMSG : rc;
 }
@@ -224,8 +225,9 @@ int meta_read_sessions(struct meta_reader *reader,
                        uint64_t **ret_sessions,
                        size_t *ret_n)
 {
-    sqlite3_stmt *rows = meta_reader_statement(reader, READ_SESSIONS, NULL, 0);
-    uint64_t *sessions = NULL;
+    sqlite3_stmt *rows =
+        meta_reader_statement(reader, READ_SESSIONS, nullptr, 0);
+    uint64_t *sessions = nullptr;
     size_t n = 0;
     int rc = 0;
 

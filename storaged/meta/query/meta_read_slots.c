@@ -17,7 +17,7 @@ static int prepare(struct meta_reader *reader,
                    sqlite3_stmt **ret_statement)
 {
     sqlite3 *handle = reader->sql.handle;
-    int code = sqlite3_prepare_v2(handle, text, -1, ret_statement, NULL);
+    int code = sqlite3_prepare_v2(handle, text, -1, ret_statement, nullptr);
 
     return code == SQLITE_OK ? 0 : meta_sql_fail(handle, code);
 }
@@ -57,7 +57,7 @@ static int add_feed(struct meta_reader *reader, Gabion__SlotChunk *chunk)
         return rc;
     }
     chunk->feed = wire_new(&gabion__change_feed__descriptor);
-    if (chunk->feed == NULL) {
+    if (chunk->feed == nullptr) {
         return -ENOMEM;
     }
     chunk->feed->epoch = state.epoch;
@@ -118,7 +118,8 @@ static int fill_export(struct meta_reader *reader,
         return rc;
     }
     phase = reply->slot_state->phase;
-    if (request->cursor == NULL || phase < GABION__SLOT_PHASE__SLOTS_COPYING ||
+    if (request->cursor == nullptr ||
+        phase < GABION__SLOT_PHASE__SLOTS_COPYING ||
         phase > GABION__SLOT_PHASE__SLOTS_FROZEN) {
         return 0;
     }
@@ -135,7 +136,7 @@ int meta_read_slot_export(struct meta_reader *reader,
                           const Gabion__SlotExport *request,
                           Gabion__TxnReply *reply)
 {
-    return meta_reader_run(reader, fill_export, NULL, request, reply);
+    return meta_reader_run(reader, fill_export, nullptr, request, reply);
 }
 
 /* -------------------------------------------------------------- statistics */
@@ -148,7 +149,7 @@ static int find_next_portion(struct meta_reader *reader,
                              uint64_t from,
                              uint64_t *ret_ino)
 {
-    sqlite3_stmt *row = NULL;
+    sqlite3_stmt *row = nullptr;
     int rc = prepare(reader,
                      "SELECT ino FROM inode WHERE ino >= ?1"
                      " ORDER BY ino LIMIT 1 OFFSET ?2",
@@ -167,7 +168,7 @@ static int count_inodes(struct meta_reader *reader,
                         uint64_t from,
                         Gabion__ShardStatsReply *reply)
 {
-    sqlite3_stmt *count = NULL;
+    sqlite3_stmt *count = nullptr;
     int rc =
         from != 0 ? find_next_portion(reader, from, &reply->count_next) : 0;
     uint64_t last = reply->count_next != 0 ? reply->count_next - 1 : INT64_MAX;
@@ -176,7 +177,7 @@ static int count_inodes(struct meta_reader *reader,
         return rc;
     }
     reply->slot_inodes = calloc(METADATA_SLOTS, sizeof *reply->slot_inodes);
-    if (reply->slot_inodes == NULL) {
+    if (reply->slot_inodes == nullptr) {
         return -ENOMEM;
     }
     reply->n_slot_inodes = METADATA_SLOTS;
@@ -201,7 +202,7 @@ int meta_read_slot_stats(struct meta_reader *reader,
                          const Gabion__ShardStatsRequest *request,
                          Gabion__ShardStatsReply *reply)
 {
-    Gabion__SlotState *state = NULL;
+    Gabion__SlotState *state = nullptr;
     int rc = meta_slots_read_state(&reader->sql, &state);
 
     if (rc != 0) {
@@ -211,7 +212,7 @@ int meta_read_slot_stats(struct meta_reader *reader,
     if (state->phase != GABION__SLOT_PHASE__SLOTS_IDLE) {
         reply->moving = state->move->number;
     }
-    gabion__slot_state__free_unpacked(state, NULL);
+    gabion__slot_state__free_unpacked(state, nullptr);
     return request->by_slot
                ? count_inodes(reader, MIN(request->count_from, INT64_MAX),
                               reply)
@@ -231,7 +232,7 @@ static int list_leases(struct meta_reader *reader,
                        meta_lease_found *found,
                        void *context)
 {
-    sqlite3_stmt *rows = NULL;
+    sqlite3_stmt *rows = nullptr;
     int rc = prepare(reader, query, &rows);
 
     SQL_FOR_ROWS (rows, &rc) {

@@ -34,7 +34,7 @@ static int fill_seen(struct meta_reader *reader,
     int rc;
 
     reply->seen = malloc(sizeof *reply->seen);
-    if (reply->seen == NULL) {
+    if (reply->seen == nullptr) {
         return -ENOMEM;
     }
     gabion__txn_seen__init(reply->seen);
@@ -47,7 +47,7 @@ static int fill_seen(struct meta_reader *reader,
     }
     if (rc == 0) {
         reply->seen->attr = meta_inode_attr(&inode);
-        rc = reply->seen->attr != NULL ? 0 : -ENOMEM;
+        rc = reply->seen->attr != nullptr ? 0 : -ENOMEM;
     }
     return rc == 0 && peek->name.len > 0 ? see_entry(reader, peek, reply->seen)
                                          : rc;
@@ -62,7 +62,7 @@ static int check_seen(struct meta_reader *reader,
     int rc;
 
     (void)reply_ptr;
-    rc = meta_reader_check(reader, READ_LOCK_INODE, peek->ino, NULL);
+    rc = meta_reader_check(reader, READ_LOCK_INODE, peek->ino, nullptr);
     return rc == 0 && peek->name.len > 0
                ? meta_reader_check(reader, READ_LOCK_NAME, peek->ino,
                                    &peek->name)
@@ -96,7 +96,7 @@ int meta_read_txn(struct meta_reader *reader,
     Gabion__TxnReply *reply = malloc(sizeof *reply);
     int rc;
 
-    if (reply == NULL) {
+    if (reply == nullptr) {
         return -ENOMEM;
     }
     gabion__txn_reply__init(reply);
@@ -122,7 +122,7 @@ int meta_read_txn(struct meta_reader *reader,
         rc = 0;
     }
     if (rc != 0) {
-        gabion__txn_reply__free_unpacked(reply, NULL);
+        gabion__txn_reply__free_unpacked(reply, nullptr);
         return rc;
     }
     *ret_reply = reply;
@@ -144,11 +144,11 @@ static int add_txn(struct txn_records *records, sqlite3_stmt *row)
         .state = (uint32_t)sqlite3_column_int64(row, 1),
         .session = meta_sql_u64(row, 2),
         .sequence = meta_sql_u64(row, 3),
-        .parts = gabion__txn_begin__unpack(NULL,
+        .parts = gabion__txn_begin__unpack(nullptr,
                                            (size_t)sqlite3_column_bytes(row, 4),
                                            sqlite3_column_blob(row, 4)),
     };
-    return txn->parts != NULL ? 0 : -EBADMSG;
+    return txn->parts != nullptr ? 0 : -EBADMSG;
 }
 
 static int add_intent(struct txn_records *records, sqlite3_stmt *row)
@@ -184,8 +184,8 @@ int meta_read_txns(struct meta_reader *reader, struct txn_records *ret_records)
 
     *ret_records =
         (struct txn_records){ .is_moving = meta_slots_is_moving(reader->db) };
-    rc = read_rows(meta_reader_statement(reader, READ_TXNS, NULL, 0), add_txn,
-                   ret_records);
+    rc = read_rows(meta_reader_statement(reader, READ_TXNS, nullptr, 0),
+                   add_txn, ret_records);
     if (rc == 0) {
         rc = read_rows(intents, add_intent, ret_records);
     }
@@ -198,7 +198,7 @@ int meta_read_txns(struct meta_reader *reader, struct txn_records *ret_records)
 void txn_records_close(struct txn_records *records)
 {
     for (size_t i = 0; i < records->n_txns; i++) {
-        gabion__txn_begin__free_unpacked(records->txns[i].parts, NULL);
+        gabion__txn_begin__free_unpacked(records->txns[i].parts, nullptr);
     }
     free(records->txns);
     free(records->intents);

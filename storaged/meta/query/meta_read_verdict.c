@@ -12,7 +12,7 @@ static int classify_unknown(struct meta_reader *reader,
                             uint32_t *ret_verdict)
 {
     int rc = meta_reader_integer(reader, READ_REFUSED,
-                                 SQL_VALUES(id->session, id->serial), NULL);
+                                 SQL_VALUES(id->session, id->serial), nullptr);
 
     *ret_verdict = rc == 0 ? OBJECT_REFUSED : OBJECT_UNKNOWN;
     return rc == -ENOENT ? 0 : rc;
@@ -78,8 +78,9 @@ int meta_read_loan_verdict(struct meta_reader *reader,
                            uint64_t loan,
                            uint32_t *ret_verdict)
 {
-    int rc = meta_reader_integer(reader, READ_LOAN_REFUSAL,
-                                 SQL_VALUES(object_id_shard(id), loan), NULL);
+    int rc =
+        meta_reader_integer(reader, READ_LOAN_REFUSAL,
+                            SQL_VALUES(object_id_shard(id), loan), nullptr);
     uint32_t unused;
 
     if (rc != 0 && rc != -ENOENT) {
@@ -87,7 +88,7 @@ int meta_read_loan_verdict(struct meta_reader *reader,
     }
     unused = rc == 0 ? OBJECT_REFUSED : OBJECT_UNKNOWN;
     rc = meta_reader_integer(reader, READ_HELD,
-                             SQL_VALUES(id->session, id->serial), NULL);
+                             SQL_VALUES(id->session, id->serial), nullptr);
     *ret_verdict = rc == -ENOENT ? unused : OBJECT_HEALTHY;
     return rc == -ENOENT ? 0 : rc;
 }
@@ -99,13 +100,13 @@ int meta_read_loan(struct meta_reader *reader,
     const int64_t key[] = { (int64_t)id->session, (int64_t)id->serial,
                             borrower };
 
-    return meta_reader_integer(reader, READ_LOAN, key, 3, NULL);
+    return meta_reader_integer(reader, READ_LOAN, key, 3, nullptr);
 }
 
 int meta_read_kept_until(struct meta_reader *reader, int64_t *ret_ns)
 {
     uint64_t ns = 0;
-    int rc = meta_reader_integer(reader, READ_KEPT_UNTIL, NULL, 0, &ns);
+    int rc = meta_reader_integer(reader, READ_KEPT_UNTIL, nullptr, 0, &ns);
 
     *ret_ns = (int64_t)ns;
     return rc == -ENOENT ? 0 : rc;

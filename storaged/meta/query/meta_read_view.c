@@ -112,12 +112,13 @@ static int prepare_views(struct meta_reader *reader)
     for (size_t i = 0; rc == 0 && !reader->has_views && i < READ_STATEMENTS;
          i++) {
         const char *text =
-            meta_db_has_births(reader->db) && birth_texts[i] != NULL
+            meta_db_has_births(reader->db) && birth_texts[i] != nullptr
                 ? birth_texts[i]
                 : view_texts[i];
 
-        if (text != NULL) {
-            rc = meta_sql_query(&reader->sql, text, NULL, 0, &reader->views[i]);
+        if (text != nullptr) {
+            rc = meta_sql_query(&reader->sql, text, nullptr, 0,
+                                &reader->views[i]);
         }
     }
     reader->has_views = rc == 0;
@@ -127,7 +128,7 @@ static int prepare_views(struct meta_reader *reader)
 /* Errors: -ESTALE the snapshot is not listed */
 static int read_realms(struct meta_reader *reader, uint64_t snapshot)
 {
-    sqlite3_stmt *rows = NULL;
+    sqlite3_stmt *rows = nullptr;
     int end_rc = -ESTALE;
     int rc = meta_sql_query(&reader->sql,
                             "SELECT realm FROM epoch_realm WHERE number = ?1",
@@ -198,10 +199,10 @@ int meta_read_history(struct meta_reader *reader,
     Gabion__ReadHistoryReply *reply = malloc(sizeof *reply);
     int rc;
 
-    if (reply == NULL) {
+    if (reply == nullptr) {
         return -ENOMEM;
     }
     gabion__read_history_reply__init(reply);
-    rc = meta_reader_run(reader, fill_history, NULL, request, reply);
+    rc = meta_reader_run(reader, fill_history, nullptr, request, reply);
     return meta_reader_finish(rc, &reply->base, &reply->error, ret_reply);
 }

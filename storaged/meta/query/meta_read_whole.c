@@ -32,7 +32,7 @@ static Gabion__InodeInfo *info_new(void)
 {
     Gabion__InodeInfo *info = malloc(sizeof *info);
 
-    if (info != NULL) {
+    if (info != nullptr) {
         gabion__inode_info__init(info);
     }
     return info;
@@ -43,12 +43,12 @@ static void info_clear(Gabion__InodeInfo *info)
 {
     ProtobufCBinaryData name = info->name;
 
-    gabion__attr__free_unpacked(info->attr, NULL);
-    gabion__get_layout_reply__free_unpacked(info->layout, NULL);
+    gabion__attr__free_unpacked(info->attr, nullptr);
+    gabion__get_layout_reply__free_unpacked(info->layout, nullptr);
     free(info->annotation.data);
     free(info->retention);
     for (size_t i = 0; i < info->n_link; i++) {
-        gabion__found_name__free_unpacked(info->link[i], NULL);
+        gabion__found_name__free_unpacked(info->link[i], nullptr);
     }
     free(info->link);
     gabion__inode_info__init(info);
@@ -60,7 +60,7 @@ static int set_partial(Gabion__InodeInfo *info, uint64_t ino, uint32_t mode)
     const struct meta_inode inode = { .ino = ino, .mode = mode & S_IFMT };
 
     info->attr = meta_inode_attr(&inode);
-    return info->attr != NULL ? 0 : -ENOMEM;
+    return info->attr != nullptr ? 0 : -ENOMEM;
 }
 
 /* `inode` has been read from `row`. An `annotation_max` of 0 is no limit. */
@@ -73,7 +73,7 @@ static int set_complete(Gabion__InodeInfo *info,
     size_t size = (size_t)sqlite3_column_bytes(row, COLUMN_ANNOTATION);
 
     info->attr = meta_inode_attr(inode);
-    if (info->attr == NULL) {
+    if (info->attr == nullptr) {
         return -ENOMEM;
     }
     info->content_version =
@@ -84,7 +84,7 @@ static int set_complete(Gabion__InodeInfo *info,
     info->is_annotation_cut = annotation_max != 0 && size > annotation_max;
     size = info->is_annotation_cut ? annotation_max : size;
     annotation->data = malloc(size);
-    if (annotation->data == NULL) {
+    if (annotation->data == nullptr) {
         return -ENOMEM;
     }
     memcpy(annotation->data, sqlite3_column_blob(row, COLUMN_ANNOTATION), size);
@@ -94,7 +94,7 @@ static int set_complete(Gabion__InodeInfo *info,
 
 static bool is_complete(const Gabion__InodeInfo *info)
 {
-    return info->attr != NULL && info->attr->data_version != 0;
+    return info->attr != nullptr && info->attr->data_version != 0;
 }
 
 /* Check that the session may read the entries of `ino`. Errors: -ENOENT,
@@ -121,7 +121,7 @@ static int add_layout(struct meta_reader *reader,
                       Gabion__InodeInfo *info)
 {
     info->layout = malloc(sizeof *info->layout);
-    if (info->layout == NULL) {
+    if (info->layout == nullptr) {
         return -ENOMEM;
     }
     gabion__get_layout_reply__init(info->layout);
@@ -137,13 +137,13 @@ static int add_link(Gabion__InodeInfo *info, uint64_t parent, sqlite3_stmt *row)
 {
     Gabion__FoundName *link = malloc(sizeof *link);
 
-    if (link == NULL) {
+    if (link == nullptr) {
         return -ENOMEM;
     }
     gabion__found_name__init(link);
     link->parent = parent;
     info->link[info->n_link++] = link;
-    return row != NULL ? meta_reader_copy_bytes(&link->name, row, 1) : 0;
+    return row != nullptr ? meta_reader_copy_bytes(&link->name, row, 1) : 0;
 }
 
 /* See storaged/meta/usage/rows/parents.h. */
@@ -151,18 +151,18 @@ static int add_links(struct meta_reader *reader,
                      const struct meta_inode *inode,
                      Gabion__InodeInfo *info)
 {
-    sqlite3_stmt *rows = NULL;
+    sqlite3_stmt *rows = nullptr;
     int rc = 0;
 
     if ((inode->flags & META_INODE_COUNTED) == 0 || reader->snapshot != 0) {
         return 0;
     }
     info->link = calloc(LINKS_LISTED_MAX, sizeof(Gabion__FoundName *));
-    if (info->link == NULL) {
+    if (info->link == nullptr) {
         return -ENOMEM;
     }
     if ((inode->flags & META_INODE_IMPLIED) != 0) {
-        rc = add_link(info, inode->parent, NULL);
+        rc = add_link(info, inode->parent, nullptr);
     }
     if (rc == 0) {
         rc = meta_sql_query(
@@ -261,7 +261,7 @@ static size_t estimate_size(const Gabion__InodeInfo *info)
 {
     size_t size = info->annotation.len + info->n_link * LINK_SIZE;
 
-    for (size_t i = 0; info->layout != NULL && i < info->layout->n_extent;
+    for (size_t i = 0; info->layout != nullptr && i < info->layout->n_extent;
          i++) {
         size += EXTENT_SIZE + info->layout->extent[i]->data.len;
     }
@@ -278,14 +278,14 @@ static int fill_inspect(struct meta_reader *reader,
     int rc = 0;
 
     reply->info = calloc(request->n_query, sizeof(Gabion__InodeInfo *));
-    if (reply->info == NULL) {
+    if (reply->info == nullptr) {
         return -ENOMEM;
     }
     for (size_t i = 0; rc == 0 && i < request->n_query; i++) {
         const Gabion__InodeQuery *query = request->query[i];
         Gabion__InodeInfo *info = info_new();
 
-        if (info == NULL) {
+        if (info == nullptr) {
             return -ENOMEM;
         }
         reply->info[reply->n_info++] = info;
@@ -307,7 +307,7 @@ static int check_query(struct meta_reader *reader,
                        const Gabion__InodeQuery *query,
                        const Gabion__InodeInfo *info)
 {
-    int rc = meta_reader_check(reader, READ_LOCK_INODE, query->ino, NULL);
+    int rc = meta_reader_check(reader, READ_LOCK_INODE, query->ino, nullptr);
 
     if (rc == 0 && query->name.len > 0) {
         rc =
@@ -340,7 +340,7 @@ int meta_read_inspect(struct meta_reader *reader,
     Gabion__InspectReply *reply = malloc(sizeof *reply);
     int rc;
 
-    if (reply == NULL) {
+    if (reply == nullptr) {
         return -ENOMEM;
     }
     gabion__inspect_reply__init(reply);
@@ -375,7 +375,7 @@ static int add_entry(struct meta_reader *reader,
     struct meta_inode inode; /* all 0 if it is on another shard */
     int rc;
 
-    if (info == NULL) {
+    if (info == nullptr) {
         return -ENOMEM;
     }
     reply->entry[reply->n_entry++] = info;
@@ -411,7 +411,7 @@ static int fill_list(struct meta_reader *reader,
         const Gabion__InodeQuery plain = GABION__INODE_QUERY__INIT;
 
         reply->directory = info_new();
-        rc = reply->directory != NULL
+        rc = reply->directory != nullptr
                  ? inspect_inode(reader, request->session, &plain, request->ino,
                                  reply->directory)
                  : -ENOMEM;
@@ -420,7 +420,7 @@ static int fill_list(struct meta_reader *reader,
         return rc;
     }
     reply->entry = calloc(request->limit, sizeof(Gabion__InodeInfo *));
-    if (reply->entry == NULL) {
+    if (reply->entry == nullptr) {
         return -ENOMEM;
     }
     rows =
@@ -477,7 +477,7 @@ int meta_read_list_by_name(struct meta_reader *reader,
     Gabion__ListByNameReply *reply = malloc(sizeof *reply);
     int rc;
 
-    if (reply == NULL) {
+    if (reply == nullptr) {
         return -ENOMEM;
     }
     gabion__list_by_name_reply__init(reply);

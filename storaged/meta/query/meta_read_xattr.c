@@ -22,7 +22,7 @@ static int list_xattrs(struct meta_reader *reader,
         return 0;
     }
     *names = calloc(inode->n_xattrs, sizeof(ProtobufCBinaryData));
-    if (*names == NULL) {
+    if (*names == nullptr) {
         return -ENOMEM;
     }
     rows =
@@ -100,7 +100,7 @@ static int check_xattr(struct meta_reader *reader,
     const Gabion__GetXattrRequest *request = request_ptr;
 
     (void)reply_ptr;
-    return meta_reader_check(reader, READ_LOCK_INODE, request->ino, NULL);
+    return meta_reader_check(reader, READ_LOCK_INODE, request->ino, nullptr);
 }
 
 /* Errors: -E2BIG they exceed the limits; those of reading one xattr */
@@ -124,7 +124,7 @@ static int fill_all(struct meta_reader *reader,
         return -E2BIG;
     }
     all->value = calloc(ALSO_XATTRS_MAX, sizeof *all->value);
-    rc = all->value != NULL
+    rc = all->value != nullptr
              ? list_xattrs(reader, &inode, &all->name, &all->n_name)
              : -ENOMEM;
     for (size_t i = 0; rc == 0 && i < all->n_name; i++) {
@@ -147,7 +147,7 @@ static void add_also(struct meta_reader *reader,
                           .snapshot = first->snapshot);
     Gabion__InodeXattrs *all = malloc(sizeof *all);
 
-    if (all == NULL) {
+    if (all == nullptr) {
         return;
     }
     gabion__inode_xattrs__init(all);
@@ -156,7 +156,7 @@ static void add_also(struct meta_reader *reader,
                            &request, all) == 0) {
         reply->also[reply->n_also++] = all;
     } else {
-        gabion__inode_xattrs__free_unpacked(all, NULL);
+        gabion__inode_xattrs__free_unpacked(all, nullptr);
     }
     (void)meta_reader_take_conflict(reader); /* not worth a recall */
 }
@@ -168,7 +168,7 @@ int meta_read_xattr(struct meta_reader *reader,
     Gabion__GetXattrReply *reply = malloc(sizeof *reply);
     int rc;
 
-    if (reply == NULL) {
+    if (reply == nullptr) {
         return -ENOMEM;
     }
     gabion__get_xattr_reply__init(reply);
@@ -177,7 +177,7 @@ int meta_read_xattr(struct meta_reader *reader,
     if (rc == 0 && request->n_also > 0) {
         reply->also = calloc(request->n_also, sizeof(Gabion__InodeXattrs *));
     }
-    for (size_t i = 0; reply->also != NULL && i < request->n_also; i++) {
+    for (size_t i = 0; reply->also != nullptr && i < request->n_also; i++) {
         add_also(reader, request, request->also[i], reply);
     }
     return meta_reader_finish(rc, &reply->base, &reply->error, ret_reply);

@@ -237,9 +237,9 @@ static int prepare_old(struct meta_sql *sql)
     const char *texts[READ_STATEMENTS];
 
     for (size_t i = 0; i < READ_STATEMENTS; i++) {
-        sqlite3_stmt *trial = NULL;
-        int code =
-            sqlite3_prepare_v2(sql->handle, reader_texts[i], -1, &trial, NULL);
+        sqlite3_stmt *trial = nullptr;
+        int code = sqlite3_prepare_v2(sql->handle, reader_texts[i], -1, &trial,
+                                      nullptr);
 
         texts[i] = code == SQLITE_ERROR ? "SELECT ?9 WHERE 0" : reader_texts[i];
         (void)sqlite3_finalize(trial);
@@ -253,7 +253,7 @@ int meta_reader_open(struct meta_db *db, struct meta_reader **ret_reader)
     uint32_t level;
     int rc;
 
-    if (reader == NULL) {
+    if (reader == nullptr) {
         return -ENOMEM;
     }
     reader->db = db;
@@ -283,7 +283,7 @@ bool meta_reader_is_old(const struct meta_reader *reader)
 
 void meta_reader_close(struct meta_reader *reader)
 {
-    if (reader != NULL) {
+    if (reader != nullptr) {
         meta_sql_close(&reader->sql);
         free(reader);
     }
@@ -296,7 +296,7 @@ sqlite3_stmt *meta_reader_statement(struct meta_reader *reader,
 {
     sqlite3_stmt *found = reader->sql.statements[which];
 
-    if (reader->snapshot != 0 && reader->views[which] != NULL) {
+    if (reader->snapshot != 0 && reader->views[which] != nullptr) {
         found = reader->views[which];
         (void)sqlite3_bind_int64(found, READ_SNAPSHOT_PARAMETER,
                                  (int64_t)reader->snapshot);
@@ -314,7 +314,7 @@ int meta_reader_integer(struct meta_reader *reader,
     sqlite3_stmt *row = meta_reader_statement(reader, which, values, n);
     int rc = meta_sql_row(row);
 
-    if (rc == 0 && ret_value != NULL) {
+    if (rc == 0 && ret_value != nullptr) {
         *ret_value = meta_sql_u64(row, 0);
     }
     (void)sqlite3_reset(row);
@@ -378,7 +378,7 @@ int meta_reader_attr(struct meta_reader *reader,
         return rc;
     }
     *attr = meta_inode_attr(&complete);
-    return *attr != NULL ? 0 : -ENOMEM;
+    return *attr != nullptr ? 0 : -ENOMEM;
 }
 
 int meta_reader_entry(struct meta_reader *reader,
@@ -511,7 +511,7 @@ int meta_reader_run_in(struct meta_reader *reader,
         reader->snapshot = 0;
         reader->is_running = false;
     }
-    if (check != NULL && snapshot == 0 && is_in_transaction(reader) &&
+    if (check != nullptr && snapshot == 0 && is_in_transaction(reader) &&
         !meta_reader_saw_no_locks(reader, epoch)) {
         int check_rc = check(reader, request, reply);
 
@@ -532,7 +532,7 @@ int meta_reader_check(struct meta_reader *reader,
     sqlite3_stmt *row = meta_reader_statement(reader, which, SQL_VALUES(ino));
     int rc;
 
-    if (name != NULL) {
+    if (name != nullptr) {
         meta_sql_bind_bytes(row, 2, name->data, name->len);
     }
     rc = meta_sql_row(row);
@@ -555,7 +555,7 @@ int meta_reader_finish(int rc,
                        void *ret_reply)
 {
     if (rc != 0 && !is_logical(rc)) {
-        protobuf_c_message_free_unpacked(reply, NULL);
+        protobuf_c_message_free_unpacked(reply, nullptr);
         return rc;
     }
     *error = -rc;
@@ -574,7 +574,8 @@ int meta_reader_copy_bytes(ProtobufCBinaryData *target,
 
 int meta_reader_check_inode(struct meta_reader *reader, uint64_t ino)
 {
-    int rc = meta_reader_check(reader, READ_LOCK_INODE, ino, NULL);
+    int rc = meta_reader_check(reader, READ_LOCK_INODE, ino, nullptr);
 
-    return rc != 0 ? rc : meta_reader_check(reader, READ_LOCK_BELOW, ino, NULL);
+    return rc != 0 ? rc
+                   : meta_reader_check(reader, READ_LOCK_BELOW, ino, nullptr);
 }

@@ -21,18 +21,18 @@ int reader_pool_new(struct meta_db *db, struct reader_pool **ret_pool)
 {
     struct reader_pool *pool = calloc(1, sizeof *pool);
 
-    if (pool == NULL) {
+    if (pool == nullptr) {
         return -ENOMEM;
     }
     pool->db = db;
-    (void)pthread_mutex_init(&pool->lock, NULL);
+    (void)pthread_mutex_init(&pool->lock, nullptr);
     *ret_pool = pool;
     return 0;
 }
 
 void reader_pool_free(struct reader_pool *pool)
 {
-    if (pool == NULL) {
+    if (pool == nullptr) {
         return;
     }
     for (size_t i = 0; i < pool->n_idle; i++) {
@@ -44,14 +44,14 @@ void reader_pool_free(struct reader_pool *pool)
 
 int reader_pool_take(struct reader_pool *pool, struct meta_reader **ret_reader)
 {
-    struct meta_reader *reader = NULL;
+    struct meta_reader *reader = nullptr;
 
     (void)pthread_mutex_lock(&pool->lock);
     if (pool->n_idle > 0) {
         reader = pool->idle[--pool->n_idle];
     }
     (void)pthread_mutex_unlock(&pool->lock);
-    if (reader == NULL) {
+    if (reader == nullptr) {
         return meta_reader_open(pool->db, ret_reader);
     }
     *ret_reader = reader;
@@ -63,10 +63,10 @@ void reader_pool_release(struct reader_pool *pool, struct meta_reader *reader)
     (void)pthread_mutex_lock(&pool->lock);
     if (pool->n_idle < IDLE_MAX && !meta_reader_is_old(reader)) {
         pool->idle[pool->n_idle++] = reader;
-        reader = NULL;
+        reader = nullptr;
     }
     (void)pthread_mutex_unlock(&pool->lock);
-    if (reader != NULL) {
+    if (reader != nullptr) {
         meta_reader_close(reader);
     }
 }

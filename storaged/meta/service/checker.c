@@ -60,7 +60,7 @@ static void run_check(struct checker *checker)
     int rc = -EAGAIN;
 
     db = shard_hold(checker->job.shard);
-    if (db != NULL) {
+    if (db != nullptr) {
         rc = meta_check(db, is_stopping, checker, &findings);
         shard_release(checker->job.shard);
     }
@@ -75,11 +75,11 @@ static void run_check(struct checker *checker)
 
 static void run_listing(struct checker *checker)
 {
-    struct meta_crossings *list = NULL;
+    struct meta_crossings *list = nullptr;
     struct meta_db *db = shard_hold(checker->job.shard);
     int rc = -EAGAIN;
 
-    if (db != NULL) {
+    if (db != nullptr) {
         rc = meta_crossings_new(db, is_stopping, checker, &list);
         shard_release(checker->job.shard);
     }
@@ -140,7 +140,7 @@ static void answer_locked(const struct checker *checker,
             texts[i] = checker->findings.texts[i];
         }
     }
-    rpc_reply(rpc, &reply.base, NULL, 0, 0);
+    rpc_reply(rpc, &reply.base, nullptr, 0, 0);
 }
 
 void checker_serve(struct checker *checker, struct rpc_request *rpc)
@@ -156,7 +156,7 @@ void checker_serve(struct checker *checker, struct rpc_request *rpc)
         meta_reply_error(rpc, ESTALE,
                          "unknown check id; start the check again");
     } else if (!checker->is_running && checker->rc != 0) {
-        meta_reply_error(rpc, -checker->rc, NULL);
+        meta_reply_error(rpc, -checker->rc, nullptr);
     } else {
         answer_locked(checker, rpc);
     }
@@ -174,7 +174,7 @@ struct pending {
 static void begin_list_locked(struct checker *checker, uint64_t listing)
 {
     meta_crossings_free(checker->list);
-    checker->list = NULL;
+    checker->list = nullptr;
     checker->listing = listing;
     checker->is_listing = true;
     worker_wake(&checker->job.worker);
@@ -186,7 +186,7 @@ static void answer_later(struct rpc_request *rpc)
     Gabion__ListCrossingsReply reply;
 
     gabion__list_crossings_reply__init(&reply);
-    rpc_reply(rpc, &reply.base, NULL, 0, 0);
+    rpc_reply(rpc, &reply.base, nullptr, 0, 0);
 }
 
 /* On failure, no reply has been sent. */
@@ -203,8 +203,8 @@ static int answer_page_locked(struct checker *checker, struct rpc_request *rpc)
     if (rc == 0) {
         checker->kept_until_ms =
             reply->next != 0 ? clock_mono_ms() + LIST_KEPT_MS : 0;
-        rpc_reply(rpc, &reply->base, NULL, 0, 0);
-        gabion__list_crossings_reply__free_unpacked(reply, NULL);
+        rpc_reply(rpc, &reply->base, nullptr, 0, 0);
+        gabion__list_crossings_reply__free_unpacked(reply, nullptr);
     }
     return rc;
 }
@@ -235,7 +235,7 @@ static void list_locked(struct checker *checker, struct rpc_request *rpc)
         meta_reply_error(rpc, -rc,
                          rc == -ESTALE
                              ? "unknown listing id; start the listing again"
-                             : NULL);
+                             : nullptr);
     }
 }
 
@@ -259,8 +259,8 @@ void checker_serve_list(struct checker *checker, struct rpc_request *rpc)
 {
     struct pending *pending = calloc(1, sizeof *pending);
 
-    if (pending == NULL) {
-        meta_reply_error(rpc, ENOMEM, NULL);
+    if (pending == nullptr) {
+        meta_reply_error(rpc, ENOMEM, nullptr);
         return;
     }
     pending->rpc = rpc;

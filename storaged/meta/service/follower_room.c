@@ -200,7 +200,7 @@ static uint64_t find_listed_room(const struct follower_room *room,
 
     for (size_t i = 0; i < n_nodes && shard < map->n_shards; i++) {
         n_spare = (map->shards[shard].n_replicas - 1) / 2;
-        if (replies[i] != NULL &&
+        if (replies[i] != nullptr &&
             cluster_shard_replica_on(&map->shards[shard], nodes[i]) != 0) {
             sizes[n++] = certain_room(replies[i]);
         }
@@ -234,10 +234,10 @@ static struct room_size query(struct follower_room *room, uint32_t shard)
     meta_space_query(room->config.space, nodes, n_nodes, replies);
     listed_size = find_listed_room(room, shard, nodes, replies, n_nodes);
     for (size_t i = 0; i < n_nodes; i++) {
-        if (replies[i] != NULL) {
+        if (replies[i] != nullptr) {
             certain[n] = certain_room(replies[i]);
             sizes[n++] = replies[i]->available;
-            gabion__room_reply__free_unpacked(replies[i], NULL);
+            gabion__room_reply__free_unpacked(replies[i], nullptr);
         }
     }
     if (n < view.n_needed) {
@@ -304,11 +304,11 @@ int follower_room_new(const struct follower_room_config *config,
 {
     struct follower_room *room = calloc(1, sizeof *room);
 
-    if (room == NULL) {
+    if (room == nullptr) {
         return -ENOMEM;
     }
     room->config = *config;
-    (void)pthread_mutex_init(&room->lock, NULL);
+    (void)pthread_mutex_init(&room->lock, nullptr);
     for (size_t i = 0; i < META_SHARDS_MAX; i++) {
         room->accounts[i].room = unlimited;
     }
@@ -324,14 +324,14 @@ int follower_room_start(struct follower_room *room)
 
 void follower_room_stop(struct follower_room *room)
 {
-    if (room != NULL) {
+    if (room != nullptr) {
         worker_stop(&room->worker);
     }
 }
 
 void follower_room_free(struct follower_room *room)
 {
-    if (room != NULL) {
+    if (room != nullptr) {
         (void)pthread_mutex_destroy(&room->lock);
         free(room);
     }

@@ -26,7 +26,7 @@ static void reply(struct shard *shard, struct rpc_request *rpc, int rc)
                       rc == -ENOSPC
                           ? "the disks for metadata are full: delete files "
                             "or snapshots, or add space"
-                          : NULL);
+                          : nullptr);
 }
 
 /* shard_request.done */
@@ -62,7 +62,7 @@ static int prepare(const struct meta_service *service,
         op->change_history = request->change[i];
         op->change_history->agreed_ms = retention_expiry_now_ms(service->time);
         pending->pointers[i] = op;
-        rc = validate_op(op, NULL);
+        rc = validate_op(op, nullptr);
     }
     pending->submission.ops = pending->pointers;
     pending->submission.n_ops = request->n_change;
@@ -77,7 +77,7 @@ void history_service_serve(struct meta_service *service,
     struct pending *pending = calloc(1, sizeof *pending);
     int rc;
 
-    if (pending == NULL) {
+    if (pending == nullptr) {
         reply(service->shard, rpc, -ENOMEM);
         return;
     }

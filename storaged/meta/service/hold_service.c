@@ -19,7 +19,7 @@ struct pending {
 static void reply(struct shard *shard, struct rpc_request *rpc, int rc)
 {
     /* After a redirection the caller repeats the request. */
-    meta_reply_result(rpc, shard, rc == -EINPROGRESS ? -EREMCHG : rc, NULL);
+    meta_reply_result(rpc, shard, rc == -EINPROGRESS ? -EREMCHG : rc, nullptr);
 }
 
 /* shard_request.done */
@@ -38,7 +38,7 @@ static void submit(struct shard *shard, struct rpc_request *rpc, Gabion__Op *op)
 {
     struct pending *pending = malloc(sizeof *pending);
 
-    if (pending == NULL) {
+    if (pending == nullptr) {
         reply(shard, rpc, -ENOMEM);
         return;
     }
@@ -57,7 +57,7 @@ void hold_service_serve(struct shard *shard, struct rpc_request *rpc)
         ((const Gabion__HoldRequest *)rpc_request_message(rpc))->change;
     Gabion__Op op = GABION__OP__INIT;
 
-    if (change == NULL || change->action < GABION__HOLD_ACTION__HOLD_OPEN ||
+    if (change == nullptr || change->action < GABION__HOLD_ACTION__HOLD_OPEN ||
         change->action > GABION__HOLD_ACTION__HOLD_END_ALL ||
         change->ms > (uint64_t)HOLD_S_MAX * 1000) {
         reply(shard, rpc, -EINVAL);
@@ -73,7 +73,7 @@ void hold_service_serve_trash(struct shard *shard, struct rpc_request *rpc)
     Gabion__ChangeTrash *change =
         ((const Gabion__TrashRequest *)rpc_request_message(rpc))->change;
     Gabion__Op op = GABION__OP__INIT;
-    bool is_valid = change != NULL && change->n_entry <= TRASH_PAGE_MAX;
+    bool is_valid = change != nullptr && change->n_entry <= TRASH_PAGE_MAX;
 
     for (size_t i = 0; is_valid && i < change->n_entry; i++) {
         is_valid = change->entry[i]->until_ms >= 0 &&

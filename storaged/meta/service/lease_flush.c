@@ -91,8 +91,8 @@ void lease_flush_start(struct lease_service *service,
     struct flush *flush = malloc(sizeof *flush);
     int rc;
 
-    if (flush == NULL) {
-        done(context, -ENOMEM, NULL, 0);
+    if (flush == nullptr) {
+        done(context, -ENOMEM, nullptr, 0);
         return;
     }
     *flush = (struct flush){ .timer = { .run = check, .is_woken = true },

@@ -46,7 +46,7 @@ static const Gabion__GetAttrRequest *program_query(
     return message->descriptor == &gabion__get_attr_request__descriptor &&
                    request->finds_programs && request->session != 0
                ? request
-               : NULL;
+               : nullptr;
 }
 
 /* `rc`: of shared_leases_check() */
@@ -59,13 +59,13 @@ static void send_reply(const struct lease_service *service,
 
     if (rc != 0) {
         recall_channel_refuse(rpc, rc);
-    } else if (query != NULL) {
+    } else if (query != nullptr) {
         Gabion__AttrReply completed = *(const Gabion__AttrReply *)reply;
 
         running_programs_find(service->source.shared_leases, query, &completed);
-        rpc_reply(rpc, &completed.base, NULL, 0, 0);
+        rpc_reply(rpc, &completed.base, nullptr, 0, 0);
     } else {
-        rpc_reply(rpc, reply, NULL, 0, 0);
+        rpc_reply(rpc, reply, nullptr, 0, 0);
     }
 }
 
@@ -78,7 +78,7 @@ static void try_reply_locked(struct lease_service *service,
 
     if (rc != -EAGAIN) {
         send_reply(service, held->rpc, held->reply, rc);
-        protobuf_c_message_free_unpacked(held->reply, NULL);
+        protobuf_c_message_free_unpacked(held->reply, nullptr);
         LIST_REMOVE(held, link);
         free(held);
     }
@@ -94,7 +94,7 @@ static void flush_locked(struct lease_service *service)
            0) {
         recall_channel_notify(&service->source, session);
     }
-    while (next != NULL) {
+    while (next != nullptr) {
         struct held_reply *held = next;
 
         next = LIST_NEXT(held, link);
@@ -137,10 +137,10 @@ static void reply_after_waits(struct lease_service *service,
     int rc = session != 0 ? shared_leases_check(service->source.shared_leases,
                                                 session, &ticket)
                           : 0;
-    struct held_reply *held = rc == -EAGAIN ? malloc(sizeof *held) : NULL;
-    ProtobufCMessage *copy = held != NULL ? meta_reply_copy(reply) : NULL;
+    struct held_reply *held = rc == -EAGAIN ? malloc(sizeof *held) : nullptr;
+    ProtobufCMessage *copy = held != nullptr ? meta_reply_copy(reply) : nullptr;
 
-    if (copy == NULL) {
+    if (copy == nullptr) {
         free(held);
         send_reply(service, rpc, reply, rc);
         return;
@@ -161,7 +161,7 @@ void lease_service_reply(struct lease_service *service,
 {
     const Gabion__GetAttrRequest *query = program_query(rpc);
 
-    if (query != NULL) {
+    if (query != nullptr) {
         running_programs_poll(service->source.shared_leases, query);
         flush(service);
     }
@@ -199,7 +199,7 @@ void lease_service_renew(struct lease_service *service, struct rpc_request *rpc)
     shared_leases_acknowledge(service->source.shared_leases, request->session,
                               request->acked);
     flush(service);
-    if (renewal == NULL) {
+    if (renewal == nullptr) {
         recall_channel_refuse(rpc, -ENOMEM);
         return;
     }
@@ -296,7 +296,7 @@ int lease_service_new(struct shard *shard,
 {
     struct lease_service *service = calloc(1, sizeof *service);
 
-    if (service == NULL ||
+    if (service == nullptr ||
         lease_queue_new(clock_mono_ms, &service->source.queue) != 0) {
         free(service);
         return -ENOMEM;
@@ -307,7 +307,7 @@ int lease_service_new(struct shard *shard,
     service->source.shard = shard_number(shard);
     service->source.shared_leases = shared_leases;
     service->tick.run = tick;
-    (void)pthread_mutex_init(&service->lock, NULL);
+    (void)pthread_mutex_init(&service->lock, nullptr);
     *ret_service = service;
     return 0;
 }
@@ -320,7 +320,7 @@ void lease_service_set_timer(struct lease_service *service,
 
 void lease_service_free(struct lease_service *service)
 {
-    if (service != NULL) {
+    if (service != nullptr) {
         assert(LIST_EMPTY(&service->source.held) &&
                LIST_EMPTY(&service->replies));
         lease_queue_free(service->source.queue);

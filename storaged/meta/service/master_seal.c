@@ -29,7 +29,7 @@ static void seal(const struct data_keys *keys, ProtobufCBinaryData *annotation)
     int rc;
 
     memcpy(&master, annotation->data, sizeof master);
-    rc = sealed != NULL
+    rc = sealed != nullptr
              ? sealed_master_make(data_keys_path(keys), &master, sealed, &why)
              : -ENOMEM;
     if (rc != 0) {
@@ -50,8 +50,8 @@ void master_seal_ops(const struct data_keys *keys,
         if (op->body_case == GABION__OP__BODY_ANNOTATE &&
             op->annotate->ino == FILESYSTEM_ROOT &&
             op->annotate->annotation.len == sizeof(struct access_key_master) &&
-            keys != NULL && data_keys_are_sealing(keys) &&
-            data_keys_path(keys) != NULL) {
+            keys != nullptr && data_keys_are_sealing(keys) &&
+            data_keys_path(keys) != nullptr) {
             seal(keys, &op->annotate->annotation);
         }
     }
@@ -63,13 +63,13 @@ static void open_info(const struct data_keys *keys, Gabion__InodeInfo *info)
     struct errmsg why = { "the node has no key file" };
     int rc = -ENOKEY;
 
-    if (keys == NULL || info->attr == NULL ||
+    if (keys == nullptr || info->attr == nullptr ||
         info->attr->ino != FILESYSTEM_ROOT ||
         info->annotation.len != sizeof sealed) {
         return;
     }
     memcpy(&sealed, info->annotation.data, sizeof sealed);
-    if (data_keys_path(keys) != NULL) {
+    if (data_keys_path(keys) != nullptr) {
         rc = sealed_master_open(data_keys_path(keys), sealed, &sealed.master,
                                 &why);
     }

@@ -86,21 +86,23 @@ static uint64_t room_for_commit(const Gabion__CommitWrites *op)
 
 static uint64_t room_for_publish(const Gabion__Publish *op)
 {
-    return (op->properties != NULL ? op->properties->annotation.len +
-                                         op->properties->access_acl.len
-                                   : 0) +
-           (op->content != NULL ? room_for_extents(op->content) : 0);
+    return (op->properties != nullptr ? op->properties->annotation.len +
+                                            op->properties->access_acl.len
+                                      : 0) +
+           (op->content != nullptr ? room_for_extents(op->content) : 0);
 }
 
 static uint64_t room_for_create(const Gabion__Create *op)
 {
-    return OP_BYTES + (op->presets != NULL ? op->presets->annotation.len : 0);
+    return OP_BYTES +
+           (op->presets != nullptr ? op->presets->annotation.len : 0);
 }
 
 static uint64_t room_for_clone(const Gabion__Clone *op)
 {
-    return OP_BYTES +
-           (op->borrowed != NULL ? room_for_extents(op->borrowed->content) : 0);
+    return OP_BYTES + (op->borrowed != nullptr
+                           ? room_for_extents(op->borrowed->content)
+                           : 0);
 }
 
 static uint64_t room_for_annotate(const Gabion__Annotate *op)
@@ -122,7 +124,7 @@ static enum kept_rows kept_by_retention(const Gabion__SetRetention *op)
 {
     const Gabion__Retention *lock = op->retention;
 
-    if (lock == NULL) {
+    if (lock == nullptr) {
         return op->pin == GABION__PIN_CHANGE__PIN_SEAL ? KEEPS_CHANGED
                                                        : KEEPS_REMOVED;
     }
@@ -135,7 +137,7 @@ static enum kept_rows kept_by_retention(const Gabion__SetRetention *op)
 static bool changes_nothing(const Gabion__FileWrite *file)
 {
     return file->n_extent + file->n_hole + file->n_preallocated == 0 &&
-           file->end == 0 && !file->sets_size && file->set == NULL &&
+           file->end == 0 && !file->sets_size && file->set == nullptr &&
            file->mtime_ns == 0 && file->ctime_ns == 0;
 }
 
@@ -162,10 +164,10 @@ static uint64_t room_for_history(const struct meta_admission *admission,
                                  enum kept_rows kind)
 {
     const struct meta_db *db = shard_hold(admission->config.shard);
-    bool has_snapshots = db != NULL && meta_db_has_snapshots(db);
+    bool has_snapshots = db != nullptr && meta_db_has_snapshots(db);
     uint64_t bytes = 0;
 
-    if (db != NULL) {
+    if (db != nullptr) {
         shard_release(admission->config.shard);
     }
     for (size_t i = 0; has_snapshots && i < request->n_op; i++) {
@@ -251,7 +253,7 @@ static int take_on_followers(const struct meta_admission_config *config,
     static struct log_limit limit;
     uint32_t shard = shard_number(config->shard);
     uint64_t dropped;
-    int rc = config->followers != NULL && bytes + granted > 0
+    int rc = config->followers != nullptr && bytes + granted > 0
                  ? follower_room_take(config->followers, shard, bytes, granted)
                  : 0;
 
@@ -312,7 +314,7 @@ int meta_admission_take(struct meta_admission *admission,
         log_warn("not enough disk space for metadata error=\"%s\"",
                  err_text(rc));
     }
-    if (rc == -ENOSPC && config->resign != NULL &&
+    if (rc == -ENOSPC && config->resign != nullptr &&
         config->resign(config->resign_context, shard_number(config->shard),
                        bytes + kept + removed + granted)) {
         return -EREMCHG;
@@ -329,7 +331,7 @@ int meta_admission_take_chunk(struct meta_admission *admission,
 
     if (request->body_case != GABION__TXN_REQUEST__BODY_OP ||
         request->op->body_case != GABION__OP__BODY_MOVE_SLOTS ||
-        request->op->move_slots->chunk == NULL ||
+        request->op->move_slots->chunk == nullptr ||
         request->op->move_slots->chunk->is_last) {
         return 0;
     }
@@ -370,7 +372,7 @@ static uint64_t find_available(struct meta_admission *admission)
     const struct meta_admission_config *config = &admission->config;
     uint64_t own = space_available(&admission->space);
     uint64_t others =
-        config->followers != NULL
+        config->followers != nullptr
             ? follower_room_get(config->followers, shard_number(config->shard))
             : UINT64_MAX;
 
@@ -400,7 +402,7 @@ int meta_admission_new(const struct meta_admission_config *config,
                        struct meta_admission **ret_admission)
 {
     struct meta_admission *admission = calloc(1, sizeof *admission);
-    int dir = admission != NULL ? fd_open_parent(config->path) : -ENOMEM;
+    int dir = admission != nullptr ? fd_open_parent(config->path) : -ENOMEM;
     struct space_usage usage = { 0 };
     int removal_rc;
     int undo_rc;
@@ -412,7 +414,7 @@ int meta_admission_new(const struct meta_admission_config *config,
         return dir;
     }
     admission->config = *config;
-    admission->config.path = NULL;
+    admission->config.path = nullptr;
     rc = space_init(&admission->space, dir, config->reserve);
     removal_rc = space_init(&admission->removal_space, dir,
                             last_reserve(config->reserve));
@@ -440,7 +442,7 @@ int meta_admission_new(const struct meta_admission_config *config,
 
 void meta_admission_free(struct meta_admission *admission)
 {
-    if (admission != NULL) {
+    if (admission != nullptr) {
         space_grants_free(admission->grants);
         space_close(&admission->log_space);
         space_close(&admission->undo_space);

@@ -23,7 +23,7 @@ static int add_orphans(Gabion__HeartbeatReply *reply,
     Gabion__Orphan **all = calloc(n, sizeof(Gabion__Orphan *) + sizeof **all);
     Gabion__Orphan *messages;
 
-    if (all == NULL) {
+    if (all == nullptr) {
         return -ENOMEM;
     }
     messages = (Gabion__Orphan *)(all + n);
@@ -47,10 +47,11 @@ static int list_orphans(struct shard *shard, struct meta_heartbeat *heartbeat)
     struct meta_orphan *orphans =
         malloc(heartbeat->orphans_max * sizeof *orphans);
     size_t n = 0;
-    int rc = orphans == NULL ? -ENOMEM
-                             : SHARD_QUERY(shard, meta_read_orphans,
-                                           heartbeat->request->orphans_seen,
-                                           heartbeat->orphans_max, orphans, &n);
+    int rc = orphans == nullptr
+                 ? -ENOMEM
+                 : SHARD_QUERY(shard, meta_read_orphans,
+                               heartbeat->request->orphans_seen,
+                               heartbeat->orphans_max, orphans, &n);
 
     if (rc == 0 && n > 0) {
         rc = add_orphans(&heartbeat->reply, orphans, n);
@@ -83,7 +84,7 @@ static int record(const struct meta_heartbeat_target *target,
     const Gabion__CoarseSet *known = request->known;
     int rc;
 
-    if (known != NULL && known->n_key > COARSE_SET_KEYS_MAX) {
+    if (known != nullptr && known->n_key > COARSE_SET_KEYS_MAX) {
         return -EINVAL;
     }
     /* An old mount then requests another session, and learns the reason. */
@@ -104,7 +105,7 @@ static int record(const struct meta_heartbeat_target *target,
                             request->if_dormant !=
                                 GABION__IF_DORMANT__IF_DORMANT_END);
     sessions_replace(target->sessions, request->session, request->replaces);
-    if (known != NULL) {
+    if (known != nullptr) {
         sessions_complete_known(target->sessions, request->session, known->key,
                                 known->n_key, known->shift);
     }
@@ -119,9 +120,9 @@ static int record(const struct meta_heartbeat_target *target,
 static bool has_trash(struct shard *shard)
 {
     const struct meta_db *db = shard_hold(shard);
-    bool has = db == NULL || trash_is_on(db);
+    bool has = db == nullptr || trash_is_on(db);
 
-    if (db != NULL) {
+    if (db != nullptr) {
         shard_release(shard);
     }
     return has;
@@ -158,21 +159,23 @@ void meta_heartbeat_run(const struct meta_heartbeat_target *target,
                         struct meta_heartbeat *heartbeat)
 {
     static char expired[] = "the session has expired";
-    const struct cluster_view *view = target != NULL ? target->view : NULL;
-    struct cluster_map *map = view != NULL ? view->map(view->context) : NULL;
+    const struct cluster_view *view =
+        target != nullptr ? target->view : nullptr;
+    struct cluster_map *map =
+        view != nullptr ? view->map(view->context) : nullptr;
     Gabion__HeartbeatReply *reply = &heartbeat->reply;
     int rc = -EREMCHG;
 
     gabion__heartbeat_reply__init(reply);
-    if (map != NULL &&
+    if (map != nullptr &&
         cluster_map_is_evicted(map, heartbeat->request->session)) {
         rc = -EACCES;
-    } else if (target != NULL && target->serves) {
+    } else if (target != nullptr && target->serves) {
         rc = run_as_leader(target, heartbeat);
     }
     reply->error = -rc;
-    reply->map_version = map != NULL ? map->version : 0;
-    if (rc == -EREMCHG && target != NULL) {
+    reply->map_version = map != nullptr ? map->version : 0;
+    if (rc == -EREMCHG && target != nullptr) {
         reply->leader = shard_leader_node(target->shard);
     } else if (rc == -ESTALE) {
         reply->detail = expired;
@@ -214,7 +217,7 @@ void meta_heartbeat_serve_node(struct rpc_request *rpc,
     }
     reply.shard = replies;
     reply.n_shard = request->n_shard;
-    rpc_reply(rpc, &reply.base, NULL, 0, 0);
+    rpc_reply(rpc, &reply.base, nullptr, 0, 0);
     for (size_t i = 0; i < reply.n_shard; i++) {
         meta_heartbeat_clear(&heartbeats[i]);
     }

@@ -23,7 +23,7 @@ static void reply_not_leader(const struct meta_service *service,
 static bool is_premature(struct meta_service *service,
                          const struct rpc_request *rpc)
 {
-    return service->planner != NULL && meta_mounts_session(rpc) == 0 &&
+    return service->planner != nullptr && meta_mounts_session(rpc) == 0 &&
            planner_delays_sessions(service->planner);
 }
 
@@ -83,7 +83,7 @@ static void serve_heartbeat(struct meta_service *service,
     };
 
     meta_service_heartbeat(service, &heartbeat);
-    rpc_reply(rpc, &heartbeat.reply.base, NULL, 0, 0);
+    rpc_reply(rpc, &heartbeat.reply.base, nullptr, 0, 0);
     meta_heartbeat_clear(&heartbeat);
 }
 
@@ -143,7 +143,7 @@ static void serve_repair(struct meta_service *service, struct rpc_request *rpc)
     }
     gabion__repair_reply__init(&reply);
     reply.pass = healer_request_pass(service->healer);
-    rpc_reply(rpc, &reply.base, NULL, 0, 0);
+    rpc_reply(rpc, &reply.base, nullptr, 0, 0);
 }
 
 static void serve_pack(struct meta_service *service, struct rpc_request *rpc)

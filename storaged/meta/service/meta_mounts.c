@@ -49,7 +49,7 @@ void meta_mounts_find_shared(struct sessions *sessions,
                              const Gabion__MountReport *report,
                              Gabion__HeartbeatReply *reply)
 {
-    size_t n = report != NULL ? MIN(report->n_mapped, MAPPED_FILES_MAX) : 0;
+    size_t n = report != nullptr ? MIN(report->n_mapped, MAPPED_FILES_MAX) : 0;
 
     for (size_t i = 0; i < n; i++) {
         if (sessions_note_mapped(sessions, report->id, report->mapped[i]) &&
@@ -87,7 +87,7 @@ void meta_mounts_record(struct sessions *sessions,
     gabion__mount_info__init(&info);
     info.identity = identity;
     info.address = without_scheme(address);
-    if (request->report != NULL) {
+    if (request->report != nullptr) {
         report = *request->report;
         report.base.n_unknown_fields = 0;
         (void)snprintf(location, sizeof location, "%s", report.location);
@@ -132,9 +132,9 @@ static int add_mount(void *context,
         free(note.bytes);
         return 0;
     }
-    info = gabion__mount_info__unpack(NULL, note.size, note.bytes);
+    info = gabion__mount_info__unpack(nullptr, note.size, note.bytes);
     free(note.bytes);
-    if (info == NULL) {
+    if (info == nullptr) {
         return -ENOMEM;
     }
     listing->reply.mount[listing->reply.n_mount++] = info;
@@ -142,10 +142,10 @@ static int add_mount(void *context,
     info->opened_ns = opened_ns;
     info->idle_ms = (uint64_t)note.idle_ms;
     info->is_dormant = note.is_dormant;
-    info->evicted =
-        listing->map != NULL && cluster_map_is_evicted(listing->map, session);
+    info->evicted = listing->map != nullptr &&
+                    cluster_map_is_evicted(listing->map, session);
     info->host = strdup(host);
-    return info->host != NULL ? 0 : -ENOMEM;
+    return info->host != nullptr ? 0 : -ENOMEM;
 }
 
 void meta_mounts_serve(struct shard *shard,
@@ -158,7 +158,7 @@ void meta_mounts_serve(struct shard *shard,
     struct listing listing = {
         .lists_dormant = request->lists_dormant,
         .sessions = sessions,
-        .map = view != NULL ? view->map(view->context) : NULL,
+        .map = view != nullptr ? view->map(view->context) : nullptr,
     };
     struct meta_reader *reader;
     int rc = shard_reader_take(shard, &reader);
@@ -173,12 +173,12 @@ void meta_mounts_serve(struct shard *shard,
         shard_reader_release(shard, reader);
     }
     if (rc == 0) {
-        rpc_reply(rpc, &listing.reply.base, NULL, 0, 0);
+        rpc_reply(rpc, &listing.reply.base, nullptr, 0, 0);
     } else {
-        meta_reply_result(rpc, shard, rc, NULL);
+        meta_reply_result(rpc, shard, rc, nullptr);
     }
     for (size_t i = 0; i < listing.reply.n_mount; i++) {
-        gabion__mount_info__free_unpacked(listing.reply.mount[i], NULL);
+        gabion__mount_info__free_unpacked(listing.reply.mount[i], nullptr);
     }
     free(listing.reply.mount);
     cluster_map_unref(listing.map);
@@ -206,7 +206,7 @@ uint64_t meta_mounts_session(const struct rpc_request *rpc)
     }
     field = protobuf_c_message_descriptor_get_field_by_name(message->descriptor,
                                                             "session");
-    if (field != NULL && field->type == PROTOBUF_C_TYPE_FIXED64 &&
+    if (field != nullptr && field->type == PROTOBUF_C_TYPE_FIXED64 &&
         field->label != PROTOBUF_C_LABEL_REPEATED) {
         memcpy(&session, (const char *)message + field->offset, sizeof session);
     }
@@ -225,18 +225,19 @@ static bool opens_old_session(const struct rpc_request *rpc)
 
 bool meta_mounts_admit(const struct cluster_view *view, struct rpc_request *rpc)
 {
-    struct cluster_map *map = view != NULL ? view->map(view->context) : NULL;
-    const char *refusal = NULL;
+    struct cluster_map *map =
+        view != nullptr ? view->map(view->context) : nullptr;
+    const char *refusal = nullptr;
 
-    if (map != NULL && map->n_evicted > 0 &&
+    if (map != nullptr && map->n_evicted > 0 &&
         cluster_map_is_evicted(map, meta_mounts_session(rpc))) {
         refusal = "an administrator has evicted this mount";
     } else if (opens_old_session(rpc)) {
         refusal = old_programs_refuse(rpc);
     }
     cluster_map_unref(map);
-    if (refusal != NULL) {
+    if (refusal != nullptr) {
         meta_reply_error(rpc, EACCES, refusal);
     }
-    return refusal == NULL;
+    return refusal == nullptr;
 }

@@ -17,7 +17,7 @@ static void recall_lease(void *leases, const struct meta_lease_conflict *lease)
  * attaches must not stay as a dormant session. */
 static int add_sessions(struct meta_reader *reader, struct sessions *sessions)
 {
-    uint64_t *ids = NULL;
+    uint64_t *ids = nullptr;
     size_t n = 0;
     int rc = meta_read_sessions(reader, &ids, &n);
 
@@ -42,7 +42,7 @@ void meta_moves_applied(struct shard *shard,
     int rc;
 
     if (!is_freeze && op->action != GABION__SLOT_ACTION__SLOTS_ACTIVATE &&
-        (op->chunk == NULL || !op->chunk->is_last)) {
+        (op->chunk == nullptr || !op->chunk->is_last)) {
         return;
     }
     /* A mount that woke here would rely on locks that the target has ended. */

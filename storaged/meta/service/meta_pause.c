@@ -50,7 +50,7 @@ int meta_pause_end_with(struct meta_pause *pause,
     is_own = id != 0 && pause->id == id;
     if (is_own) {
         pause->id = 0;
-        if (request != NULL) {
+        if (request != nullptr) {
             shard_resume_with(pause->shard, request);
         } else {
             shard_pause(pause->shard, false);
@@ -78,7 +78,7 @@ static void ring(struct txn_timer *timer)
 {
     struct alarm *alarm = CONTAINER_OF(timer, struct alarm, timer);
 
-    if (meta_pause_end_with(alarm->pause, alarm->id, NULL) == 0) {
+    if (meta_pause_end_with(alarm->pause, alarm->id, nullptr) == 0) {
         log_warn("the pause for a snapshot or backup timed out, shard resumed "
                  "shard=%u",
                  shard_number(alarm->pause->shard));
@@ -96,7 +96,7 @@ static int begin(struct meta_pause *pause, const Gabion__PauseRequest *request)
     bool is_new;
     int rc;
 
-    if (alarm == NULL) {
+    if (alarm == nullptr) {
         return -ENOMEM;
     }
     (void)pthread_mutex_lock(&pause->lock);
@@ -127,7 +127,7 @@ static int decide_reply(struct meta_pause *pause,
         return 0;
     }
     if (request->ms == 0) {
-        return -meta_pause_end_with(pause, request->pause, NULL);
+        return -meta_pause_end_with(pause, request->pause, nullptr);
     }
     return is_paused_by(pause, request->pause) && shard_is_idle(pause->shard)
                ? 0
@@ -144,7 +144,8 @@ static int reply_with(struct rpc_request *rpc,
 
     reply.prepared = calloc(records->n_intents + 1, sizeof(void *));
     reply.committed = calloc(records->n_txns + 1, sizeof *reply.committed);
-    if (parts != NULL && reply.prepared != NULL && reply.committed != NULL) {
+    if (parts != nullptr && reply.prepared != nullptr &&
+        reply.committed != nullptr) {
         for (size_t i = 0; i < records->n_intents; i++) {
             gabion__prepared_txn__init(&parts[i]);
             parts[i].coordinator = records->intents[i].coordinator;
@@ -156,7 +157,7 @@ static int reply_with(struct rpc_request *rpc,
                 reply.committed[reply.n_committed++] = records->txns[i].number;
             }
         }
-        rpc_reply(rpc, &reply.base, NULL, 0, 0);
+        rpc_reply(rpc, &reply.base, nullptr, 0, 0);
         rc = 0;
     }
     free(reply.committed);
@@ -226,7 +227,7 @@ void meta_pause_serve(struct meta_pause *pause,
 {
     const Gabion__PauseRequest *request =
         (const Gabion__PauseRequest *)rpc_request_message(rpc);
-    struct question *question = NULL;
+    struct question *question = nullptr;
     int rc = request->pause != 0 ? 0 : -EINVAL;
 
     if (rc == 0 && request->ms > 0) {
@@ -234,12 +235,13 @@ void meta_pause_serve(struct meta_pause *pause,
     }
     if (rc == 0) {
         question = calloc(1, sizeof *question);
-        rc = question != NULL ? 0 : -ENOMEM;
+        rc = question != nullptr ? 0 : -ENOMEM;
     }
     if (rc != 0) {
-        meta_reply_error(
-            rpc, -rc,
-            rc == -EBUSY ? "a backup or snapshot has paused the shard" : NULL);
+        meta_reply_error(rpc, -rc,
+                         rc == -EBUSY
+                             ? "a backup or snapshot has paused the shard"
+                             : nullptr);
         return;
     }
     question->pause = pause;
@@ -259,19 +261,19 @@ int meta_pause_new(struct shard *shard,
 {
     struct meta_pause *pause = calloc(1, sizeof *pause);
 
-    if (pause == NULL) {
+    if (pause == nullptr) {
         return -ENOMEM;
     }
     pause->shard = shard;
     pause->txns = txns;
-    (void)pthread_mutex_init(&pause->lock, NULL);
+    (void)pthread_mutex_init(&pause->lock, nullptr);
     *ret_pause = pause;
     return 0;
 }
 
 void meta_pause_free(struct meta_pause *pause)
 {
-    if (pause != NULL) {
+    if (pause != nullptr) {
         (void)pthread_mutex_destroy(&pause->lock);
         free(pause);
     }

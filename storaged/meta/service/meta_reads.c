@@ -131,7 +131,7 @@ static int inspect(struct meta_reader *reader,
                    const Gabion__InspectRequest *request,
                    Gabion__InspectReply **ret_reply)
 {
-    int rc = validate_inspect(request, NULL);
+    int rc = validate_inspect(request, nullptr);
 
     return rc != 0 ? rc : meta_read_inspect(reader, request, ret_reply);
 }
@@ -140,7 +140,7 @@ static int list_by_name(struct meta_reader *reader,
                         const Gabion__ListByNameRequest *request,
                         Gabion__ListByNameReply **ret_reply)
 {
-    int rc = validate_list_by_name(request, NULL);
+    int rc = validate_list_by_name(request, nullptr);
 
     return rc != 0 ? rc : meta_read_list_by_name(reader, request, ret_reply);
 }
@@ -149,8 +149,8 @@ static int find_lock(struct meta_reader *reader,
                      const Gabion__FindLockRequest *request,
                      Gabion__FindLockReply **ret_reply)
 {
-    int rc =
-        request->lock != NULL ? validate_lock(request->lock, NULL) : -EINVAL;
+    int rc = request->lock != nullptr ? validate_lock(request->lock, nullptr)
+                                      : -EINVAL;
 
     return rc != 0 ? rc : meta_read_file_lock(reader, request, ret_reply);
 }
@@ -173,7 +173,7 @@ static int find_extents(struct meta_reader *reader,
                         const Gabion__FindExtentsRequest *request,
                         Gabion__FindExtentsReply **ret_reply)
 {
-    int rc = validate_find_extents(request, NULL);
+    int rc = validate_find_extents(request, nullptr);
 
     return rc != 0 ? rc : meta_read_find_extents(reader, request, ret_reply);
 }
@@ -182,7 +182,7 @@ static int find_names(struct meta_reader *reader,
                       const Gabion__FindNamesRequest *request,
                       Gabion__FindNamesReply **ret_reply)
 {
-    int rc = validate_find_names(request, NULL);
+    int rc = validate_find_names(request, nullptr);
 
     return rc != 0 ? rc : meta_read_find_names(reader, request, ret_reply);
 }
@@ -192,7 +192,7 @@ static void add_members(const struct raft_members *members,
                         Gabion__ShardStatsReply *reply)
 {
     reply->member = calloc(members->n, sizeof *reply->member);
-    for (size_t i = 0; i < members->n && reply->member != NULL; i++) {
+    for (size_t i = 0; i < members->n && reply->member != nullptr; i++) {
         reply->member[reply->n_member++] = members->member[i].id;
         reply->n_voters += members->member[i].role == MEMBER_VOTER;
     }
@@ -236,7 +236,7 @@ static int call_handler(struct meta_reader *reader,
 {
 #define READ(name, handler, request)                                         \
     case name##_ID: {                                                        \
-        name##_REPLY *reply = NULL;                                          \
+        name##_REPLY *reply = nullptr;                                       \
         int rc = handler(reader, (const name##_REQUEST *)(request), &reply); \
         *ret_reply = (ProtobufCMessage *)reply;                              \
         return rc;                                                           \
@@ -268,7 +268,7 @@ static int read_visible_trash(struct meta_reader *reader,
     const struct cluster_view *view = pending->reads->view;
     struct cluster_map *map = view->map(view->context);
     const struct visibility visibility = visibility_of(pending->rpc, map);
-    Gabion__ReadTrashReply *reply = NULL;
+    Gabion__ReadTrashReply *reply = nullptr;
     int rc = trash_read_visible(reader,
                                 (const void *)rpc_request_message(pending->rpc),
                                 &visibility, &reply);
@@ -283,7 +283,7 @@ static void hide_secret_in(const struct rpc_request *rpc,
 {
     struct rpc_caller caller;
 
-    if (info != NULL && info->attr != NULL &&
+    if (info != nullptr && info->attr != nullptr &&
         info->attr->ino == FILESYSTEM_ROOT &&
         rpc_request_caller(rpc, &caller) == 0 &&
         caller.role.kind == ROLE_CLIENT) {
@@ -320,7 +320,7 @@ static int run(struct pending *pending,
 
     if (rc == 0) {
         if (rpc_request_method(pending->rpc) == &rpc_meta_read_trash &&
-            pending->reads->view != NULL) {
+            pending->reads->view != nullptr) {
             rc = read_visible_trash(reader, pending, ret_reply);
         } else {
             rc = call_handler(reader, pending->rpc, ret_reply);
@@ -364,7 +364,7 @@ static void claim_lock(const struct pending *pending, ProtobufCMessage *message)
     Gabion__FindLockReply *reply = (Gabion__FindLockReply *)message;
 
     if (message->descriptor == &gabion__find_lock_reply__descriptor &&
-        reply->lock != NULL &&
+        reply->lock != nullptr &&
         reply->session != meta_mounts_session(pending->rpc) &&
         lease_service_claim(pending->reads->lease_service, reply->session)) {
         reply->error = EINPROGRESS;
@@ -386,8 +386,8 @@ static void reply_failure(struct rpc_request *rpc, int rc)
         meta_reply_not_leader(rpc, 0);
         return;
     }
-    meta_reply_error(rpc, -rc,
-                     rc == -EINVAL ? "a request field is out of range" : NULL);
+    meta_reply_error(
+        rpc, -rc, rc == -EINVAL ? "a request field is out of range" : nullptr);
 }
 
 /* Consumes request and reply. `commit_seq`: as in lease_rules_read() */
@@ -401,7 +401,7 @@ static void answer(const struct meta_reads *reads,
 
     master_seal_open_reply(reads->keys, reply);
     lease_service_reply(reads->lease_service, session, rpc, reply);
-    protobuf_c_message_free_unpacked(reply, NULL);
+    protobuf_c_message_free_unpacked(reply, nullptr);
 }
 
 /* Retry a blocked read, starting with the leadership check. */
@@ -452,7 +452,7 @@ static void read_ready(struct shard_read *read, int rc)
     struct meta_reads *reads = pending->reads;
     uint64_t commit_seq = shared_leases_commit_seq(reads->shared_leases);
     struct meta_lease_conflict conflict;
-    ProtobufCMessage *reply = NULL;
+    ProtobufCMessage *reply = nullptr;
 
     if (rc != 0) {
         meta_reply_not_leader(pending->rpc, shard_leader_node(reads->shard));
@@ -466,7 +466,7 @@ static void read_ready(struct shard_read *read, int rc)
         hide_secret(pending->rpc, reply);
     }
     if (rc == 0 && meta_reply_get_error(reply) == EINPROGRESS) {
-        protobuf_c_message_free_unpacked(reply, NULL);
+        protobuf_c_message_free_unpacked(reply, nullptr);
         if (clock_mono_ms() < pending->deadline_ms) {
             wait(pending);
             return;
@@ -489,7 +489,7 @@ static int get_early_stats(struct shard *shard,
 {
     Gabion__ShardStatsReply *reply = malloc(sizeof *reply);
 
-    if (reply == NULL) {
+    if (reply == nullptr) {
         return -ENOMEM;
     }
     gabion__shard_stats_reply__init(reply);
@@ -521,7 +521,7 @@ int meta_reads_get_stats(struct meta_reads *reads,
             catalog_add_stats(reader, *ret_reply);
             rc = trash_read_stats(reader, *ret_reply);
             if (rc != 0) {
-                gabion__shard_stats_reply__free_unpacked(*ret_reply, NULL);
+                gabion__shard_stats_reply__free_unpacked(*ret_reply, nullptr);
             }
         }
         shard_reader_release(reads->shard, reader);
@@ -545,7 +545,7 @@ static int add_requests(const struct shard *shard,
                         Gabion__ShardStatsReply *reply)
 {
     reply->slot_requests = calloc(METADATA_SLOTS, sizeof *reply->slot_requests);
-    if (reply->slot_requests == NULL) {
+    if (reply->slot_requests == nullptr) {
         return -ENOMEM;
     }
     reply->n_slot_requests = METADATA_SLOTS;
@@ -579,7 +579,7 @@ static int add_details(struct meta_reads *reads,
         shard_reader_release(reads->shard, reader);
     }
     if (rc != 0) {
-        gabion__shard_stats_reply__free_unpacked(reply, NULL);
+        gabion__shard_stats_reply__free_unpacked(reply, nullptr);
     }
     return rc;
 }
@@ -615,8 +615,8 @@ void meta_reads_serve(struct meta_reads *reads, struct rpc_request *rpc)
 {
     struct pending *pending = calloc(1, sizeof *pending);
 
-    if (pending == NULL) {
-        meta_reply_error(rpc, ENOMEM, NULL);
+    if (pending == nullptr) {
+        meta_reply_error(rpc, ENOMEM, nullptr);
         return;
     }
     pending->rpc = rpc;
@@ -638,7 +638,7 @@ int meta_reads_new(struct shard *shard,
 {
     struct meta_reads *reads = calloc(1, sizeof *reads);
 
-    if (reads == NULL) {
+    if (reads == nullptr) {
         return -ENOMEM;
     }
     reads->shard = shard;

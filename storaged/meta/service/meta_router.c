@@ -28,12 +28,12 @@ static void handle(struct rpc_request *rpc, void *context)
     }
     shard = meta_request_shard(rpc);
     (void)pthread_rwlock_rdlock(&router->lock);
-    service = shard < META_SHARDS_MAX ? router->services[shard] : NULL;
-    if (service != NULL) {
+    service = shard < META_SHARDS_MAX ? router->services[shard] : nullptr;
+    if (service != nullptr) {
         meta_service_serve(service, rpc);
     }
     (void)pthread_rwlock_unlock(&router->lock);
-    if (service == NULL) {
+    if (service == nullptr) {
         meta_reply_not_leader(rpc, router->hint(router->context, shard));
     }
 }
@@ -44,10 +44,10 @@ static void route_heartbeat(void *context, struct meta_heartbeat *heartbeat)
     uint32_t shard = heartbeat->request->shard;
 
     (void)pthread_rwlock_rdlock(&router->lock);
-    if (shard < META_SHARDS_MAX && router->services[shard] != NULL) {
+    if (shard < META_SHARDS_MAX && router->services[shard] != nullptr) {
         meta_service_heartbeat(router->services[shard], heartbeat);
     } else {
-        meta_heartbeat_run(NULL, heartbeat);
+        meta_heartbeat_run(nullptr, heartbeat);
         heartbeat->reply.leader = router->hint(router->context, shard);
     }
     (void)pthread_rwlock_unlock(&router->lock);
@@ -69,20 +69,20 @@ int meta_router_new(uint64_t cluster,
 {
     struct meta_router *router = calloc(1, sizeof *router);
 
-    if (router == NULL) {
+    if (router == nullptr) {
         return -ENOMEM;
     }
     router->cluster = cluster;
     router->hint = hint;
     router->context = context;
-    (void)pthread_rwlock_init(&router->lock, NULL);
+    (void)pthread_rwlock_init(&router->lock, nullptr);
     *ret_router = router;
     return 0;
 }
 
 void meta_router_free(struct meta_router *router)
 {
-    if (router == NULL) {
+    if (router == nullptr) {
         return;
     }
     (void)pthread_rwlock_destroy(&router->lock);
@@ -105,7 +105,7 @@ void meta_router_visit(struct meta_router *router,
 {
     (void)pthread_rwlock_rdlock(&router->lock);
     for (size_t i = 0; i < META_SHARDS_MAX; i++) {
-        if (router->services[i] != NULL) {
+        if (router->services[i] != nullptr) {
             visit(context, router->services[i]);
         }
     }

@@ -25,10 +25,10 @@
 /* Shard 0: pass on the cluster map that the database has. */
 static void publish_map(struct meta_service *service)
 {
-    struct cluster_map *map = NULL;
+    struct cluster_map *map = nullptr;
     int rc;
 
-    if (service->map_news == NULL || shard_number(service->shard) != 0) {
+    if (service->map_news == nullptr || shard_number(service->shard) != 0) {
         return;
     }
     /* If the database is being replaced, the next leader publishes it. */
@@ -105,7 +105,7 @@ typedef void (*after_cb)(struct meta_service *service, const Gabion__Op *op);
 
 static after_cb after_of(const Gabion__Op *op)
 {
-    OP_RETURN_CELL(OP_ROWS, AFTER, NULL);
+    OP_RETURN_CELL(OP_ROWS, AFTER, nullptr);
 }
 
 /* Runs after each entry, and wakes the jobs that it may have created work for.
@@ -121,10 +121,10 @@ static void applied(void *context, const Gabion__Batch *batch)
     for (size_t i = 0; i < batch->n_op; i++) {
         after_cb after = after_of(batch->op[i]);
 
-        if (after != NULL) {
+        if (after != nullptr) {
             after(service, batch->op[i]);
         }
-        if (batch->op[i]->session != 0 && service->jobs.copier != NULL) {
+        if (batch->op[i]->session != 0 && service->jobs.copier != nullptr) {
             object_copier_note_client(service->jobs.copier);
         }
         if (op_has(batch->op[i], OP_ORPHANS)) {
@@ -224,7 +224,7 @@ static void begin_step(struct pool_task *task)
     garbage_wake(service->garbage);
     snapshotter_wake(service->snapshotter);
     healer_wake(service->healer);
-    usage_service_wake(service->usage, NULL);
+    usage_service_wake(service->usage, nullptr);
     feed_service_wake(service->feed);
     rewriter_wake(service->rewriter);
     cleaner_wake(service->cleaner);
@@ -319,7 +319,7 @@ static int jobs_new(struct meta_service *service,
     service->cleaner = shard_job_new(jobs, &cleaner_job);
     service->codings = shard_job_new(jobs, &coding_search_job);
     service->reservations = shard_job_new(jobs, &reservations_job);
-    if (service->reservations != NULL) {
+    if (service->reservations != nullptr) {
         healer_connect(service->healer, &service->reservations->worker);
         cleaner_connect(
             service->cleaner, rewriter_get_mover(service->rewriter),
@@ -380,8 +380,8 @@ static int parts_new(struct meta_service *service,
 
     if (rc == 0) {
         rc = sessions_new(service->expiry_ms,
-                          config->mono_ms != NULL ? config->mono_ms
-                                                  : clock_mono_ms,
+                          config->mono_ms != nullptr ? config->mono_ms
+                                                     : clock_mono_ms,
                           &service->sessions);
     }
     if (rc == 0) {
@@ -415,7 +415,7 @@ int meta_service_new(const struct meta_service_config *config,
     struct shard_config shard = config->shard;
     int rc;
 
-    if (service == NULL) {
+    if (service == nullptr) {
         errmsg_set(msg, "out of memory");
         return -ENOMEM;
     }
@@ -453,7 +453,7 @@ int meta_service_new(const struct meta_service_config *config,
 
 void meta_service_free(struct meta_service *service)
 {
-    if (service == NULL) {
+    if (service == nullptr) {
         return;
     }
     pin_guard_free(service->pins);
@@ -491,7 +491,7 @@ static void stop_rest(struct meta_service *service)
     pool_task_cancel(&service->begin_task);
     lease_service_lead(service->lease_service, false);
     meta_submit_free(service->submit);
-    service->submit = NULL;
+    service->submit = nullptr;
 }
 
 void meta_service_stop(struct meta_service *service)

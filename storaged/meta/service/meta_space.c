@@ -68,9 +68,9 @@ static void handle_room(struct rpc_request *rpc, void *context)
     reply.owed = MIN(reply.owed, reply.available);
     /* The estimate is high, so it must not be what refuses ops for long. */
     if (reply.owed > reply.available / 2) {
-        meta_router_visit(room->config.router, store_backlog, NULL);
+        meta_router_visit(room->config.router, store_backlog, nullptr);
     }
-    rpc_reply(rpc, &reply.base, NULL, 0, 0);
+    rpc_reply(rpc, &reply.base, nullptr, 0, 0);
 }
 
 int meta_space_measure(struct meta_space *room,
@@ -98,7 +98,7 @@ static bool ask(struct meta_space *room,
     struct rpc_peer *peer = room->config.peer(room->config.context, node);
     Gabion__RoomRequest request = ROOM_REQUEST(.cluster = room->config.cluster);
 
-    if (peer == NULL) {
+    if (peer == nullptr) {
         return false;
     }
     *ret_call = (struct rpc_call){
@@ -116,7 +116,7 @@ static Gabion__RoomReply *take_reply(struct rpc_call *call)
 
     return call->rc == 0 && reply->error == 0
                ? (Gabion__RoomReply *)rpc_call_take_reply(call)
-               : NULL;
+               : nullptr;
 }
 
 void meta_space_query(struct meta_space *room,
@@ -129,12 +129,12 @@ void meta_space_query(struct meta_space *room,
     bool *is_asked = calloc(n + 1, sizeof *is_asked);
 
     for (size_t i = 0; i < n; i++) {
-        ret_replies[i] = NULL;
-        if (queue != NULL && calls != NULL && is_asked != NULL) {
+        ret_replies[i] = nullptr;
+        if (queue != nullptr && calls != nullptr && is_asked != nullptr) {
             is_asked[i] = ask(room, queue, nodes[i], &calls[i]);
         }
     }
-    for (size_t i = 0; i < n && is_asked != NULL; i++) {
+    for (size_t i = 0; i < n && is_asked != nullptr; i++) {
         if (is_asked[i]) {
             while (!calls[i].is_finished) {
                 (void)rpc_queue_wait(queue, INT64_MAX);
@@ -155,11 +155,11 @@ int meta_space_new(const struct meta_space_config *config,
     struct meta_space *room = calloc(1, sizeof *room);
     int rc;
 
-    if (room == NULL) {
+    if (room == nullptr) {
         return -ENOMEM;
     }
     room->config = *config;
-    room->config.dir = NULL;
+    room->config.dir = nullptr;
     room->dir = open(config->dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     rc = room->dir < 0 ? -errno : 0;
     if (rc == 0) {
@@ -176,7 +176,7 @@ int meta_space_new(const struct meta_space_config *config,
 
 void meta_space_free(struct meta_space *room)
 {
-    if (room == NULL) {
+    if (room == nullptr) {
         return;
     }
     if (room->has_space) {

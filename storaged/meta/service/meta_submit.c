@@ -197,7 +197,7 @@ static void note_session(struct meta_submit *submit,
 static void submission_free(struct submission *submission)
 {
     for (size_t i = 0; i < submission->n_done; i++) {
-        gabion__op_result__free_unpacked(submission->results[i], NULL);
+        gabion__op_result__free_unpacked(submission->results[i], nullptr);
     }
     free(submission->results);
     free(submission);
@@ -228,7 +228,7 @@ static void reply_failure(struct submission *submission, int rc)
     struct shard *shard = submission->submit->config.shard;
 
     meta_reply_result(submission->rpc, shard, rc == -ETIMEDOUT ? -EREMCHG : rc,
-                      NULL);
+                      nullptr);
     submission_free(submission);
 }
 
@@ -239,15 +239,15 @@ static int keep_results(struct submission *submission,
 {
     size_t n_ops = submission->n_done + submission->request.n_ops;
 
-    if (submission->results == NULL) {
+    if (submission->results == nullptr) {
         submission->results = calloc(n_ops, sizeof(Gabion__OpResult *));
     }
-    if (submission->results == NULL) {
+    if (submission->results == nullptr) {
         return -ENOMEM;
     }
     for (size_t i = 0; i < n; i++) {
         submission->results[submission->n_done++] = results[i];
-        results[i] = NULL;
+        results[i] = nullptr;
     }
     submission->request.ops += n;
     submission->request.n_ops -= n;
@@ -275,13 +275,13 @@ static int keep_copy(struct submission *submission,
     Gabion__OpResult *copy = meta_reply_copy(&result->base);
     int rc;
 
-    if (copy == NULL) {
+    if (copy == nullptr) {
         return -ENOMEM;
     }
     note_session(submission->submit, submission->request.ops[0], copy);
     rc = keep_results(submission, &copy, 1);
     if (rc != 0) {
-        gabion__op_result__free_unpacked(copy, NULL);
+        gabion__op_result__free_unpacked(copy, nullptr);
     }
     return rc;
 }
@@ -376,10 +376,11 @@ static int guard_volumes(const struct cluster_view *view,
                          const Gabion__SubmitRequest *request,
                          struct errmsg *msg)
 {
-    struct cluster_map *map = view != NULL ? view->map(view->context) : NULL;
+    struct cluster_map *map =
+        view != nullptr ? view->map(view->context) : nullptr;
     int rc = 0;
 
-    if (map != NULL) {
+    if (map != nullptr) {
         mirror_guard_deny_leases(map, request);
         rc = mirror_guard_check(map, request);
         rc = rc != 0 ? rc : key_guard_check(map, request, msg);
@@ -397,14 +398,14 @@ static void begin(struct meta_submit *submit,
     struct errmsg msg = { "" };
     int rc;
 
-    if (submission == NULL) {
-        meta_reply_error(rpc, ENOMEM, NULL);
+    if (submission == nullptr) {
+        meta_reply_error(rpc, ENOMEM, nullptr);
         return;
     }
     complete(submit, request);
     rc = guard_volumes(submit->config.view, request, &msg);
     if (rc != 0) {
-        meta_reply_error(rpc, -rc, msg.text[0] != '\0' ? msg.text : NULL);
+        meta_reply_error(rpc, -rc, msg.text[0] != '\0' ? msg.text : nullptr);
         free(submission);
         return;
     }
@@ -483,7 +484,7 @@ void meta_submit_serve(struct meta_submit *submit, struct rpc_request *rpc)
         return;
     }
     if (rc < 0) {
-        meta_reply_result(rpc, submit->config.shard, rc, NULL);
+        meta_reply_result(rpc, submit->config.shard, rc, nullptr);
         return;
     }
     begin(submit, rpc, request, session);
@@ -500,7 +501,8 @@ struct foreign {
 static void foreign_done(struct txn_job *job, const Gabion__TxnReply *reply)
 {
     struct foreign *foreign = CONTAINER_OF(job, struct foreign, job);
-    uint64_t session = reply->result != NULL ? lease_rules_session(job->op) : 0;
+    uint64_t session =
+        reply->result != nullptr ? lease_rules_session(job->op) : 0;
 
     lease_service_reply(foreign->lease_service, session, foreign->rpc,
                         &reply->base);
@@ -525,12 +527,12 @@ void meta_submit_serve_txn(struct meta_submit *submit, struct rpc_request *rpc)
         return;
     }
     if (meta_admission_take_chunk(submit->config.admission, request) != 0) {
-        meta_reply_error(rpc, ENOSPC, NULL);
+        meta_reply_error(rpc, ENOSPC, nullptr);
         return;
     }
     foreign = calloc(1, sizeof *foreign);
-    if (foreign == NULL) {
-        meta_reply_error(rpc, ENOMEM, NULL);
+    if (foreign == nullptr) {
+        meta_reply_error(rpc, ENOMEM, nullptr);
         return;
     }
     foreign->rpc = rpc;
@@ -548,7 +550,7 @@ int meta_submit_new(const struct meta_submit_config *config,
     struct meta_submit *submit = calloc(1, sizeof *submit);
     int rc = -ENOMEM;
 
-    if (submit != NULL) {
+    if (submit != nullptr) {
         submit->config = *config;
         rc = txn_runner_add(config->txns, config->shard, config->shared_leases,
                             txn_answer, &submit->txns);
@@ -563,7 +565,7 @@ int meta_submit_new(const struct meta_submit_config *config,
 
 void meta_submit_free(struct meta_submit *submit)
 {
-    if (submit != NULL) {
+    if (submit != nullptr) {
         txn_runner_remove(submit->txns);
         free(submit);
     }

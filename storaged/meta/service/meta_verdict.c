@@ -119,7 +119,7 @@ static void send_verdicts(struct inquiry *inquiry)
     reply.n_is_lent = request_of(inquiry)->checks_loans ? inquiry->n : 0;
     reply.is_lent = inquiry->is_lent;
     reply.layout = inquiry->layout;
-    rpc_reply(inquiry->rpc, &reply.base, NULL, 0, 0);
+    rpc_reply(inquiry->rpc, &reply.base, nullptr, 0, 0);
     free(inquiry);
 }
 
@@ -132,7 +132,7 @@ static void answer(struct shard_read *read, int rc)
         rc = read_verdicts(inquiry);
     }
     if (rc != 0) {
-        end(inquiry, rc, NULL);
+        end(inquiry, rc, nullptr);
         return;
     }
     send_verdicts(inquiry);
@@ -145,7 +145,7 @@ static void submitted(struct shard_request *submission)
         CONTAINER_OF(submission, struct inquiry, submission);
 
     if (submission->rc != 0) {
-        end(inquiry, submission->rc, NULL);
+        end(inquiry, submission->rc, nullptr);
         return;
     }
     shard_read(inquiry->shard, &inquiry->read);
@@ -253,9 +253,9 @@ static struct inquiry *begin(struct shard *shard, struct rpc_request *rpc)
     struct errmsg msg = { "" };
     int rc;
 
-    if (inquiry == NULL) {
-        meta_reply_error(rpc, ENOMEM, NULL);
-        return NULL;
+    if (inquiry == nullptr) {
+        meta_reply_error(rpc, ENOMEM, nullptr);
+        return nullptr;
     }
     inquiry->shard = shard;
     inquiry->rpc = rpc;
@@ -270,8 +270,8 @@ static struct inquiry *begin(struct shard *shard, struct rpc_request *rpc)
         rc = read_verdicts(inquiry);
     }
     if (rc != 0) {
-        end(inquiry, rc, msg.text[0] != '\0' ? msg.text : NULL);
-        return NULL;
+        end(inquiry, rc, msg.text[0] != '\0' ? msg.text : nullptr);
+        return nullptr;
     }
     return inquiry;
 }
@@ -282,7 +282,7 @@ void meta_verdict_serve(struct shard *shard,
 {
     struct inquiry *inquiry = begin(shard, rpc);
 
-    if (inquiry != NULL) {
+    if (inquiry != nullptr) {
         inquiry->time = time;
         submit(inquiry);
     }
@@ -292,7 +292,7 @@ void meta_verdict_serve_local(struct shard *shard, struct rpc_request *rpc)
 {
     struct inquiry *inquiry = begin(shard, rpc);
 
-    if (inquiry != NULL) {
+    if (inquiry != nullptr) {
         send_verdicts(inquiry);
     }
 }

@@ -57,10 +57,10 @@ static int read_attr(const struct check *check,
     int rc = CALL_GET_ATTR(to_leader(&call), &reply, .ino = ino);
 
     gabion__attr__init(ret_attr);
-    if (rc == 0 && reply->attr != NULL) {
+    if (rc == 0 && reply->attr != nullptr) {
         *ret_attr = *reply->attr;
     }
-    gabion__attr_reply__free_unpacked(reply, NULL);
+    gabion__attr_reply__free_unpacked(reply, nullptr);
     return rc == -ENOENT ? 0 : rc;
 }
 
@@ -70,7 +70,7 @@ static int check_entry(const struct check *check,
     Gabion__Attr attr;
     int rc;
 
-    if (entry->attr == NULL || validate_name(&entry->name, NULL) != 0) {
+    if (entry->attr == nullptr || validate_name(&entry->name, nullptr) != 0) {
         return -EPROTO;
     }
     attr = *entry->attr;
@@ -103,7 +103,7 @@ static int check_entries(const struct check *check, uint64_t directory)
             from[last.len] = 0;
             request.from.len = last.len + 1;
         }
-        gabion__list_by_name_reply__free_unpacked(page, NULL);
+        gabion__list_by_name_reply__free_unpacked(page, nullptr);
     }
     return rc == -ENOENT ? 0 : rc;
 }
@@ -155,19 +155,19 @@ bool pin_guard_take(struct pin_guard *guard, struct rpc_request *rpc)
         is_taken |= ends_pin(request->op[i]);
     }
     /* meta_submit_serve() refuses an invalid request, and that of a client. */
-    if (!is_taken || validate_submit(request, NULL) != 0 ||
+    if (!is_taken || validate_submit(request, nullptr) != 0 ||
         (rpc_request_caller(rpc, &caller) == 0 &&
          caller.role.kind == ROLE_CLIENT)) {
         return false;
     }
     LOCK_GUARD(&guard->lock);
-    check = guard->is_stopping ? NULL : malloc(sizeof *check);
-    if (check != NULL) {
+    check = guard->is_stopping ? nullptr : malloc(sizeof *check);
+    if (check != nullptr) {
         *check =
             (struct check){ .job.run = run_check, .guard = guard, .rpc = rpc };
         thread_pool_submit(guard->pool, &check->job);
     } else {
-        meta_reply_error(rpc, EAGAIN, NULL);
+        meta_reply_error(rpc, EAGAIN, nullptr);
     }
     return true;
 }
@@ -176,15 +176,15 @@ int pin_guard_new(const struct pin_guard_config *config,
                   struct pin_guard **ret_guard)
 {
     struct pin_guard *guard = calloc(1, sizeof *guard);
-    int rc = guard != NULL ? thread_pool_new_shared("pins", 1, &guard->pool)
-                           : -ENOMEM;
+    int rc = guard != nullptr ? thread_pool_new_shared("pins", 1, &guard->pool)
+                              : -ENOMEM;
 
     if (rc != 0) {
         free(guard);
         return rc;
     }
     guard->config = *config;
-    (void)pthread_mutex_init(&guard->lock, NULL);
+    (void)pthread_mutex_init(&guard->lock, nullptr);
     *ret_guard = guard;
     return 0;
 }
@@ -195,12 +195,12 @@ void pin_guard_stop(struct pin_guard *guard)
     guard->is_stopping = true;
     (void)pthread_mutex_unlock(&guard->lock);
     thread_pool_free(guard->pool);
-    guard->pool = NULL;
+    guard->pool = nullptr;
 }
 
 void pin_guard_free(struct pin_guard *guard)
 {
-    if (guard != NULL) {
+    if (guard != nullptr) {
         pin_guard_stop(guard);
         (void)pthread_mutex_destroy(&guard->lock);
         free(guard);

@@ -97,15 +97,15 @@ static bool try_reply_locked(struct recall_channel *channel,
     reply.ino = shared.inos;
     reply.n_ino = shared.n_inos;
     reply.is_renewed = renewal->is_renewed;
-    rpc_reply(renewal->rpc, &reply.base, NULL, 0, 0);
+    rpc_reply(renewal->rpc, &reply.base, nullptr, 0, 0);
     return true;
 }
 
 static void try_held_locked(struct recall_channel *channel, bool is_replaced)
 {
-    if (channel->held.rpc != NULL &&
+    if (channel->held.rpc != nullptr &&
         try_reply_locked(channel, &channel->held, is_replaced)) {
-        channel->held.rpc = NULL;
+        channel->held.rpc = nullptr;
         LIST_REMOVE(channel, of_source);
     }
 }
@@ -123,8 +123,8 @@ static void drop_old_locked(struct recall_channels *channels, int64_t before_ms)
 {
     struct recall_channel *oldest = TAILQ_FIRST(&channels->by_age);
 
-    while (oldest != NULL && oldest->used_ms < before_ms &&
-           oldest->held.rpc == NULL) {
+    while (oldest != nullptr && oldest->used_ms < before_ms &&
+           oldest->held.rpc == nullptr) {
         struct recall_channel *next = TAILQ_NEXT(oldest, by_age);
 
         TAILQ_REMOVE(&channels->by_age, oldest, by_age);
@@ -142,12 +142,12 @@ static struct recall_channel *use_locked(
     struct recall_channels *channels = source->channels;
     struct recall_channel *channel = find_locked(channels, request->session);
 
-    if (channel != NULL) {
+    if (channel != nullptr) {
         TAILQ_REMOVE(&channels->by_age, channel, by_age);
     } else {
         channel = calloc(1, sizeof *channel);
-        if (channel == NULL) {
-            return NULL;
+        if (channel == nullptr) {
+            return nullptr;
         }
         channel->session = request->session;
         hash_table_insert(&channels->table, &channel->link,
@@ -169,11 +169,11 @@ void recall_channel_hold(struct recall_source *source,
 
     LOCK_GUARD(&source->channels->lock);
     channel = use_locked(source, (const void *)rpc_request_message(rpc));
-    if (channel == NULL) {
+    if (channel == nullptr) {
         recall_channel_refuse(rpc, -ENOMEM);
     } else if (!try_reply_locked(channel, &renewal, false)) {
         try_held_locked(channel, true);
-        assert(channel->held.rpc == NULL); /* L7 */
+        assert(channel->held.rpc == nullptr); /* L7 */
         channel->held = renewal;
         LIST_INSERT_HEAD(&source->held, channel, of_source);
     }
@@ -183,7 +183,7 @@ void recall_channel_hold(struct recall_source *source,
 static void notify_locked(struct recall_channel *channel, uint32_t shard)
 {
     assert(shard < SHARDS_MAX);
-    if (channel != NULL) {
+    if (channel != nullptr) {
         channel->has_news[shard] = true;
         try_held_locked(channel, false);
     }
@@ -214,7 +214,7 @@ bool recall_channel_expire(struct recall_source *source)
 
     LOCK_GUARD(&source->channels->lock);
     next = LIST_FIRST(&source->held);
-    while (next != NULL) {
+    while (next != nullptr) {
         struct recall_channel *channel = next;
 
         next = LIST_NEXT(channel, of_source);
@@ -231,18 +231,18 @@ int recall_channels_new(struct recall_channels **ret_channels)
 {
     struct recall_channels *channels = calloc(1, sizeof *channels);
 
-    if (channels == NULL) {
+    if (channels == nullptr) {
         return -ENOMEM;
     }
     TAILQ_INIT(&channels->by_age);
-    (void)pthread_mutex_init(&channels->lock, NULL);
+    (void)pthread_mutex_init(&channels->lock, nullptr);
     *ret_channels = channels;
     return 0;
 }
 
 void recall_channels_free(struct recall_channels *channels)
 {
-    if (channels != NULL) {
+    if (channels != nullptr) {
         drop_old_locked(channels, INT64_MAX);
         assert(channels->table.n_entries == 0);
         hash_table_close(&channels->table);

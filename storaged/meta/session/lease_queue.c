@@ -88,7 +88,7 @@ static void drop_waiters(struct contest *contest,
 {
     struct waiter *next = TAILQ_FIRST(&contest->waiters);
 
-    while (next != NULL) {
+    while (next != nullptr) {
         struct waiter *waiter = next;
 
         next = TAILQ_NEXT(waiter, link);
@@ -107,12 +107,12 @@ static void add_waiter(struct contest *contest, uint64_t session, bool is_taker)
 {
     struct waiter *waiter = TAILQ_FIRST(&contest->waiters);
 
-    while (waiter != NULL && waiter->session != session) {
+    while (waiter != nullptr && waiter->session != session) {
         waiter = TAILQ_NEXT(waiter, link);
     }
-    if (waiter == NULL) {
+    if (waiter == nullptr) {
         waiter = calloc(1, sizeof *waiter);
-        if (waiter == NULL) {
+        if (waiter == nullptr) {
             return;
         }
         waiter->session = session;
@@ -139,10 +139,10 @@ static bool is_first(const struct contest *contest, uint64_t session)
 {
     const struct waiter *waiter = TAILQ_FIRST(&contest->waiters);
 
-    while (waiter != NULL && !waiter->is_taker) {
+    while (waiter != nullptr && !waiter->is_taker) {
         waiter = TAILQ_NEXT(waiter, link);
     }
-    return waiter == NULL || waiter->session == session;
+    return waiter == nullptr || waiter->session == session;
 }
 
 /* ----------------------------------------------------------------- contests */
@@ -164,7 +164,7 @@ static void drop_old_locked(struct lease_queue *queue, int64_t before_ms)
 {
     struct contest *oldest = TAILQ_FIRST(&queue->by_age);
 
-    while (oldest != NULL && oldest->used_ms < before_ms) {
+    while (oldest != nullptr && oldest->used_ms < before_ms) {
         struct contest *next = TAILQ_NEXT(oldest, by_age);
 
         set_pending_locked(queue, oldest, false);
@@ -196,12 +196,13 @@ static struct contest *use_locked(struct lease_queue *queue,
     struct contest *contest = HASH_ENTRY(
         hash_table_find(&queue->contests, hash_u64(ino)), struct contest, link);
 
-    if (contest != NULL) {
+    if (contest != nullptr) {
         TAILQ_REMOVE(&queue->by_age, contest, by_age);
     } else {
-        contest = adds && queue->is_leading ? calloc(1, sizeof *contest) : NULL;
-        if (contest == NULL) {
-            return NULL;
+        contest =
+            adds && queue->is_leading ? calloc(1, sizeof *contest) : nullptr;
+        if (contest == nullptr) {
+            return nullptr;
         }
         contest->ino = ino;
         TAILQ_INIT(&contest->waiters);
@@ -244,7 +245,7 @@ void lease_queue_block(struct lease_queue *queue,
     assert(conflict->ino != 0 && conflict->holder != 0);
     lock(queue);
     contest = use_locked(queue, conflict->ino, true);
-    if (contest != NULL) {
+    if (contest != nullptr) {
         recall_locked(queue, contest, conflict->holder);
         add_waiter(contest, conflict->waiter, false);
         contest->has_unwoken |= !conflict->is_woken;
@@ -273,7 +274,7 @@ static bool is_visitors_turn(const struct contest *contest)
  * Errors: those of lease_queue_await_turn() */
 static int check_turn(const struct contest *contest, uint64_t session)
 {
-    if (contest == NULL || contest->holder == session) {
+    if (contest == nullptr || contest->holder == session) {
         return 0;
     }
     if (contest->used_ms < contest->refused_until_ms) {
@@ -296,11 +297,11 @@ int lease_queue_await_turn(struct lease_queue *queue,
     assert(holder == 0 || holder != session);
     lock(queue);
     contest = use_locked(queue, ino, holder != 0);
-    if (contest != NULL && (holder != 0 || contest->holder != session) &&
+    if (contest != nullptr && (holder != 0 || contest->holder != session) &&
         (holder != 0 || queue->now_ms >= contest->refused_until_ms)) {
         add_waiter(contest, session, true);
     }
-    if (contest != NULL && holder != 0) {
+    if (contest != nullptr && holder != 0) {
         recall_locked(queue, contest, holder);
     }
     rc = holder != 0 ? -EINPROGRESS : check_turn(contest, session);
@@ -326,9 +327,9 @@ static bool is_wanted_locked(struct lease_queue *queue,
 {
     struct contest *contest = use_locked(queue, op->ino, false);
 
-    if (contest != NULL) {
+    if (contest != nullptr) {
         contest->is_divided =
-            op->bytes != NULL && op->bytes->end != BYTE_SET_END;
+            op->bytes != nullptr && op->bytes->end != BYTE_SET_END;
     }
     return check_turn(contest, session) != 0;
 }
@@ -364,8 +365,8 @@ static bool release_locked(struct lease_queue *queue,
 {
     int64_t max_ms;
 
-    if (contest == NULL || contest->holder != session) {
-        return contest != NULL && contest->is_divided;
+    if (contest == nullptr || contest->holder != session) {
+        return contest != nullptr && contest->is_divided;
     }
     max_ms = (queue->now_ms - contest->taken_ms) *
              (count_waiters(contest, false) + (contest->has_writer ? 2 : 0)) /
@@ -391,7 +392,7 @@ static bool take_locked(struct lease_queue *queue, const Gabion__Op *op)
 {
     struct contest *contest = use_locked(queue, op->take_lease->ino, false);
 
-    if (contest == NULL || op->take_lease->is_wanted) {
+    if (contest == nullptr || op->take_lease->is_wanted) {
         return false;
     }
     drop_waiters(contest, 0, op->session);
@@ -437,7 +438,7 @@ int lease_queue_check_released(struct lease_queue *queue, uint64_t ino)
 
     lock(queue);
     contest = use_locked(queue, ino, false);
-    if (contest != NULL) {
+    if (contest != nullptr) {
         recall_locked(queue, contest, contest->holder);
         rc = contest->holder != 0 ? -EINPROGRESS : 0;
     }
@@ -447,7 +448,7 @@ int lease_queue_check_released(struct lease_queue *queue, uint64_t ino)
 
 static struct contest *find_pending(struct contest *from, uint64_t session)
 {
-    while (from != NULL && from->holder != session) {
+    while (from != nullptr && from->holder != session) {
         from = TAILQ_NEXT(from, in_pending);
     }
     return from;
@@ -458,7 +459,7 @@ bool lease_queue_has_recalls(struct lease_queue *queue, uint64_t session)
     bool has;
 
     lock(queue);
-    has = find_pending(TAILQ_FIRST(&queue->pending), session) != NULL;
+    has = find_pending(TAILQ_FIRST(&queue->pending), session) != nullptr;
     unlock(queue);
     return has;
 }
@@ -473,7 +474,7 @@ void lease_queue_take_recalls(struct lease_queue *queue,
     ret_recalls->n_inos = 0;
     lock(queue);
     next = find_pending(TAILQ_FIRST(&queue->pending), session);
-    while (next != NULL && ret_recalls->n_inos < LEASE_RECALLS_MAX) {
+    while (next != nullptr && ret_recalls->n_inos < LEASE_RECALLS_MAX) {
         struct contest *contest = next;
 
         next = find_pending(TAILQ_NEXT(contest, in_pending), session);
@@ -502,20 +503,20 @@ int lease_queue_new(int64_t (*mono_ms)(void), struct lease_queue **ret_queue)
 {
     struct lease_queue *queue = calloc(1, sizeof *queue);
 
-    if (queue == NULL) {
+    if (queue == nullptr) {
         return -ENOMEM;
     }
     queue->mono_ms = mono_ms;
     TAILQ_INIT(&queue->by_age);
     TAILQ_INIT(&queue->pending);
-    (void)pthread_mutex_init(&queue->lock, NULL);
+    (void)pthread_mutex_init(&queue->lock, nullptr);
     *ret_queue = queue;
     return 0;
 }
 
 void lease_queue_free(struct lease_queue *queue)
 {
-    if (queue != NULL) {
+    if (queue != nullptr) {
         lease_queue_lead(queue, false);
         (void)pthread_mutex_destroy(&queue->lock);
         free(queue);

@@ -18,12 +18,12 @@ static void grant_attr(struct shared_leases *shared_leases,
                        uint64_t commit_seq,
                        Gabion__Attr *attr)
 {
-    if (attr != NULL && attr->has_other_writers) {
+    if (attr != nullptr && attr->has_other_writers) {
         shared_leases_observe(shared_leases, session, attr->ino);
-    } else if (attr != NULL && attr->data_version != 0 && attr->nlink > 0) {
+    } else if (attr != nullptr && attr->data_version != 0 && attr->nlink > 0) {
         attr->is_shared =
             shared_leases_grant(shared_leases, session, attr->ino, commit_seq);
-    } else if (attr != NULL) {
+    } else if (attr != nullptr) {
         shared_leases_disclose(shared_leases, session, attr->ino);
     }
 }
@@ -167,7 +167,7 @@ static uint64_t after_inode(struct shared_leases *shared_leases,
                             uint64_t ino,
                             Gabion__Attr *attr)
 {
-    if (attr != NULL) {
+    if (attr != nullptr) {
         attr->is_shared =
             shared_leases_grant(shared_leases, session, ino, commit_seq);
     } else {
@@ -181,13 +181,13 @@ static uint64_t after_get_attr(struct shared_leases *shared_leases,
                                const Gabion__GetAttrRequest *request,
                                Gabion__AttrReply *reply)
 {
-    bool awaits_range = request->awaits_turn && request->awaited != NULL;
+    bool awaits_range = request->awaits_turn && request->awaited != nullptr;
 
     for (size_t i = 0; i < reply->n_also; i++) {
         grant_attr(shared_leases, request->session, commit_seq, reply->also[i]);
     }
     return after_inode(shared_leases, commit_seq, request->session,
-                       request->ino, awaits_range ? NULL : reply->attr);
+                       request->ino, awaits_range ? nullptr : reply->attr);
 }
 
 static uint64_t after_get_xattr(struct shared_leases *shared_leases,
@@ -208,7 +208,7 @@ static uint64_t after_find_lock(struct shared_leases *shared_leases,
                                 const Gabion__FindLockRequest *request,
                                 Gabion__FindLockReply *reply)
 {
-    reply->is_watched = request->lock->waits && reply->lock != NULL &&
+    reply->is_watched = request->lock->waits && reply->lock != nullptr &&
                         shared_leases_grant(shared_leases, request->session,
                                             request->lock->ino, commit_seq);
     return 0;
@@ -221,7 +221,7 @@ static void after_query(struct shared_leases *shared_leases,
                         Gabion__InodeInfo *info)
 {
     shared_leases_observe(shared_leases, session, query->ino);
-    if (info->attr == NULL) {
+    if (info->attr == nullptr) {
         return;
     }
     shared_leases_observe(shared_leases, session, info->attr->ino);
@@ -267,7 +267,7 @@ static bool reads_snapshot(const ProtobufCMessage *request)
                                                         "snapshot");
     uint64_t snapshot = 0;
 
-    if (field != NULL && field->type == PROTOBUF_C_TYPE_UINT64) {
+    if (field != nullptr && field->type == PROTOBUF_C_TYPE_UINT64) {
         memcpy(&snapshot, (const char *)request + field->offset,
                sizeof snapshot);
     }

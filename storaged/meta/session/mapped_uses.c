@@ -29,10 +29,10 @@ bool mapped_uses_add(struct mapped_uses *uses,
     struct mapped_use *bucket;
     bool overlaps = false;
 
-    if (uses->table == NULL) {
+    if (uses->table == nullptr) {
         uses->table = calloc(N_BUCKETS, BUCKET_SIZE * sizeof *uses->table);
     }
-    if (uses->table == NULL) {
+    if (uses->table == nullptr) {
         return false;
     }
     bucket = &uses->table[hash_u64(file->ino) % N_BUCKETS * BUCKET_SIZE];

@@ -77,7 +77,7 @@ static struct wait *find_similar(const struct recall_waits *waits,
             return found;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* NULL when out of memory. */
@@ -86,11 +86,11 @@ static struct wait_queue *get_queue(struct recall_waits *waits,
 {
     struct wait_queue *queue = find_queue(waits, session);
 
-    if (queue != NULL) {
+    if (queue != nullptr) {
         return queue;
     }
     queue = calloc(1, sizeof *queue);
-    if (queue != NULL) {
+    if (queue != nullptr) {
         STAILQ_INIT(&queue->waits);
         hash_table_insert(&waits->queues_by_session, &queue->link,
                           hash_u64(session));
@@ -102,9 +102,9 @@ static struct wait_queue *get_queue(struct recall_waits *waits,
 static void append(struct recall_waits *waits, const struct wait *wait)
 {
     struct wait_queue *queue = get_queue(waits, wait->session);
-    struct wait *added = queue != NULL ? malloc(sizeof *added) : NULL;
+    struct wait *added = queue != nullptr ? malloc(sizeof *added) : nullptr;
 
-    if (added == NULL) {
+    if (added == nullptr) {
         run_out_of_memory(waits);
         return;
     }
@@ -130,10 +130,10 @@ void recall_waits_add(struct recall_waits *waits,
                                .until_ms = until_ms };
     struct wait *similar = find_similar(waits, &wait);
 
-    if (similar != NULL && similar->number >= number) {
+    if (similar != nullptr && similar->number >= number) {
         return;
     }
-    if (similar != NULL && similar->commit_seq == waits->commit_seq) {
+    if (similar != nullptr && similar->commit_seq == waits->commit_seq) {
         similar->number = number;
         similar->until_ms = until_ms;
     } else {
@@ -145,7 +145,7 @@ void recall_waits_add(struct recall_waits *waits,
  * earlier one. The wait may have been resolved. */
 static bool has_wait_up_to(const struct wait_queue *queue, uint64_t commit_seq)
 {
-    return queue != NULL && !STAILQ_EMPTY(&queue->waits) &&
+    return queue != nullptr && !STAILQ_EMPTY(&queue->waits) &&
            STAILQ_FIRST(&queue->waits)->commit_seq <= commit_seq;
 }
 
@@ -154,7 +154,7 @@ static bool covers(const struct wait *older,
                    const struct wait *wait,
                    const struct wait_queue *other)
 {
-    return older != NULL && older->number >= wait->number &&
+    return older != nullptr && older->number >= wait->number &&
            (older->commit_seq > wait->number ||
             older->ticket > other->last_ticket);
 }
@@ -169,7 +169,7 @@ void recall_waits_observe(struct recall_waits *waits,
     struct wait wait = { .session = session, .is_inherited = true };
     const struct wait_queue *other;
 
-    if (session == 0 || change == NULL || change->session == session) {
+    if (session == 0 || change == nullptr || change->session == session) {
         return;
     }
     wait.other = change->session;
@@ -188,7 +188,7 @@ void recall_waits_change(struct recall_waits *waits,
     struct change *change = malloc(sizeof *change);
 
     recall_waits_observe(waits, session, ino);
-    if (change == NULL) {
+    if (change == nullptr) {
         run_out_of_memory(waits);
         return;
     }
@@ -219,7 +219,7 @@ static struct wait_queue *find_awaited(const struct recall_waits *waits,
     return has_wait_up_to(other, inherited->number) &&
                    STAILQ_FIRST(&other->waits)->ticket < inherited->ticket
                ? other
-               : NULL;
+               : nullptr;
 }
 
 static bool is_resolved(const struct recall_waits *waits,
@@ -239,11 +239,11 @@ static const struct wait *first_unresolved(struct recall_waits *waits,
     struct wait_queue *at = queue;
     const struct wait *wait;
 
-    while ((wait = STAILQ_FIRST(&at->waits)) != NULL) {
+    while ((wait = STAILQ_FIRST(&at->waits)) != nullptr) {
         struct wait_queue *awaited =
-            wait->is_inherited ? find_awaited(waits, wait) : NULL;
+            wait->is_inherited ? find_awaited(waits, wait) : nullptr;
 
-        if (awaited != NULL) {
+        if (awaited != nullptr) {
             awaited->parent = at;
             at = awaited;
         } else if (wait->is_inherited || is_resolved(waits, wait)) {
@@ -262,9 +262,9 @@ static bool is_waiting(struct recall_waits *waits,
                        uint64_t ticket)
 {
     const struct wait *wait =
-        queue != NULL ? first_unresolved(waits, queue) : NULL;
+        queue != nullptr ? first_unresolved(waits, queue) : nullptr;
 
-    return (wait != NULL && wait->ticket < ticket) ||
+    return (wait != nullptr && wait->ticket < ticket) ||
            (waits->unknown_ms != 0 &&
             waits->config.mono_ms() < waits->unknown_ms);
 }
@@ -280,7 +280,7 @@ bool recall_waits_has_any(struct recall_waits *waits, uint64_t ticket)
 {
     struct wait_queue *queue = LIST_FIRST(&waits->queues);
 
-    while (queue != NULL && !is_waiting(waits, queue, ticket)) {
+    while (queue != nullptr && !is_waiting(waits, queue, ticket)) {
         queue = LIST_NEXT(queue, in_all);
     }
     return is_waiting(waits, queue, ticket);
@@ -300,7 +300,7 @@ static void forget_changes(struct recall_waits *waits)
 {
     struct change *oldest;
 
-    while ((oldest = STAILQ_FIRST(&waits->changes)) != NULL &&
+    while ((oldest = STAILQ_FIRST(&waits->changes)) != nullptr &&
            !has_wait_up_to(find_queue(waits, oldest->session),
                            oldest->commit_seq)) {
         STAILQ_REMOVE_HEAD(&waits->changes, by_age);
@@ -314,11 +314,11 @@ void recall_waits_commit(struct recall_waits *waits)
     struct wait_queue *next = LIST_FIRST(&waits->queues);
 
     waits->commit_seq++;
-    while (next != NULL) {
+    while (next != nullptr) {
         struct wait_queue *queue = next;
 
         next = LIST_NEXT(queue, in_all);
-        if (first_unresolved(waits, queue) == NULL) {
+        if (first_unresolved(waits, queue) == nullptr) {
             free_queue(waits, queue);
         }
     }

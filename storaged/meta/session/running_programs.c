@@ -12,7 +12,7 @@
 static bool runs(const struct holder *holder, uint64_t ino)
 {
     return holder->n_programs > 0 &&
-           SEARCH(holder->programs, holder->n_programs, by_u64, ino) != NULL;
+           SEARCH(holder->programs, holder->n_programs, by_u64, ino) != nullptr;
 }
 
 void running_programs_report(struct shared_leases *shared_leases,
@@ -22,13 +22,13 @@ void running_programs_report(struct shared_leases *shared_leases,
     LOCK_GUARD(&shared_leases->lock);
     struct holder *holder = find_holder_locked(shared_leases, request->session);
 
-    if (holder == NULL || request->acked < holder->acked) {
+    if (holder == nullptr || request->acked < holder->acked) {
         return; /* a later request may have overtaken this one */
     }
     free(holder->programs);
-    holder->programs = n > 0 ? malloc(n * sizeof *holder->programs) : NULL;
+    holder->programs = n > 0 ? malloc(n * sizeof *holder->programs) : nullptr;
     holder->n_programs = 0;
-    if (holder->programs != NULL) {
+    if (holder->programs != nullptr) {
         memcpy(holder->programs, request->program,
                n * sizeof *holder->programs);
         SORT(holder->programs, n, by_u64);

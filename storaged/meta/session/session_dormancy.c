@@ -47,7 +47,7 @@ void session_enter_locked(struct sessions *sessions,
         session->has_slept = false;
         session->heard_ms = sessions->mono_ms();
     }
-    if (awaits_change(state) && sessions->on_change != NULL) {
+    if (awaits_change(state) && sessions->on_change != nullptr) {
         sessions->on_change(sessions->context);
     }
 }
@@ -74,12 +74,12 @@ void sessions_note_dormant(struct sessions *sessions,
 
     LOCK_GUARD(&sessions->lock);
     session = sessions_find_locked(sessions, id);
-    if (session != NULL && session->state == SESSION_AWAKE) {
+    if (session != nullptr && session->state == SESSION_AWAKE) {
         session->state = SESSION_DORMANT;
         begin_sleep(sessions, session);
         session->orphan_active = next_orphan - 1;
     }
-    if (session != NULL) {
+    if (session != nullptr) {
         session->next_orphan = next_orphan;
     }
 }
@@ -90,7 +90,7 @@ bool sessions_is_dormant(struct sessions *sessions, uint64_t id)
 
     LOCK_GUARD(&sessions->lock);
     session = sessions_find_locked(sessions, id);
-    return session != NULL && session->has_slept;
+    return session != nullptr && session->has_slept;
 }
 
 /* ------------------------------------------------------------------- claims */
@@ -98,7 +98,7 @@ bool sessions_is_dormant(struct sessions *sessions, uint64_t id)
 /* `session` may be NULL. */
 static void claim_locked(struct sessions *sessions, struct session *session)
 {
-    if (session != NULL && session_is_dormant(session)) {
+    if (session != nullptr && session_is_dormant(session)) {
         session_enter_locked(sessions, session, SESSION_CLAIMED);
     }
 }
@@ -110,12 +110,12 @@ bool sessions_claim(struct sessions *sessions, uint64_t id)
     LOCK_GUARD(&sessions->lock);
     session = sessions_find_locked(sessions, id);
     claim_locked(sessions, session);
-    return session != NULL && session->has_slept;
+    return session != nullptr && session->has_slept;
 }
 
 bool sessions_claim_oldest(struct sessions *sessions, uint32_t client)
 {
-    struct session *oldest = NULL;
+    struct session *oldest = nullptr;
 
     LOCK_GUARD(&sessions->lock);
     for (size_t i = 0; i < sessions->live.n; i++) {
@@ -123,12 +123,12 @@ bool sessions_claim_oldest(struct sessions *sessions, uint32_t client)
 
         if (session_is_dormant(session) &&
             session_number_client(session->id) == client &&
-            (oldest == NULL || session->expired_ms < oldest->expired_ms)) {
+            (oldest == nullptr || session->expired_ms < oldest->expired_ms)) {
             oldest = session;
         }
     }
     claim_locked(sessions, oldest);
-    return oldest != NULL;
+    return oldest != nullptr;
 }
 
 void sessions_claim_others(struct sessions *sessions,
@@ -139,7 +139,7 @@ void sessions_claim_others(struct sessions *sessions,
     for (size_t i = 0; i < sessions->live.n; i++) {
         struct session *session = sessions->live.entries[i];
 
-        if (SEARCH(ids, n, by_u64, session->id) == NULL) {
+        if (SEARCH(ids, n, by_u64, session->id) == nullptr) {
             claim_locked(sessions, session);
         }
     }
@@ -153,7 +153,7 @@ void sessions_allow_dormancy(struct sessions *sessions,
 
     LOCK_GUARD(&sessions->lock);
     session = sessions_find_locked(sessions, id);
-    if (session != NULL) {
+    if (session != nullptr) {
         session->may_be_dormant = is_allowed;
     }
     if (!is_allowed) {
@@ -182,7 +182,7 @@ int sessions_refuse_heartbeat(struct sessions *sessions,
         claim_locked(sessions, session);
         return -ESTALE;
     }
-    if (session == NULL || session->state >= SESSION_CLAIMED) {
+    if (session == nullptr || session->state >= SESSION_CLAIMED) {
         return -ESTALE;
     }
     if (if_dormant == GABION__IF_DORMANT__IF_DORMANT_WAKE &&
@@ -205,18 +205,18 @@ static Gabion__Dormancy dormancy_of(enum session_state state)
 int sessions_next_change(struct sessions *sessions,
                          struct sessions_change *ret_change)
 {
-    const struct session *found = NULL;
+    const struct session *found = nullptr;
 
     LOCK_GUARD(&sessions->lock);
     for (size_t i = 0; i < sessions->live.n; i++) {
         const struct session *session = sessions->live.entries[i];
 
         if (awaits_change(session->state) &&
-            (found == NULL || session->state > found->state)) {
+            (found == nullptr || session->state > found->state)) {
             found = session;
         }
     }
-    if (found == NULL) {
+    if (found == nullptr) {
         return -ENOENT;
     }
     *ret_change =
@@ -232,7 +232,7 @@ void sessions_end_change(struct sessions *sessions,
 
     LOCK_GUARD(&sessions->lock);
     session = sessions_find_locked(sessions, change.id);
-    if (session == NULL || !awaits_change(session->state) ||
+    if (session == nullptr || !awaits_change(session->state) ||
         dormancy_of(session->state) != change.dormancy) {
         return; /* it has been claimed or closed meanwhile */
     }

@@ -30,7 +30,7 @@ int session_loader_run(struct shard *shard,
                        struct shared_leases *shared_leases)
 {
     struct meta_reader *reader;
-    uint64_t *ids = NULL;
+    uint64_t *ids = nullptr;
     size_t n = 0;
     int rc = shard_reader_take(shard, &reader);
 

@@ -61,7 +61,7 @@ static void keep_held(const struct session *session,
         struct sessions_orphan *orphan = &portion->orphans[i];
 
         if (orphan->number <= last && SEARCH(session->held, session->n_held,
-                                             by_u64, orphan->ino) != NULL) {
+                                             by_u64, orphan->ino) != nullptr) {
             orphan->is_needed = true;
         }
     }

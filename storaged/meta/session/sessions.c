@@ -23,13 +23,13 @@ int sessions_new(int64_t expiry_ms,
 {
     struct sessions *sessions = calloc(1, sizeof *sessions);
 
-    if (sessions == NULL) {
+    if (sessions == nullptr) {
         return -ENOMEM;
     }
     sessions->expiry_ms = expiry_ms;
     sessions->mono_ms = mono_ms;
     sessions->attended_ms = -1;
-    (void)pthread_mutex_init(&sessions->lock, NULL);
+    (void)pthread_mutex_init(&sessions->lock, nullptr);
     *ret_sessions = sessions;
     return 0;
 }
@@ -50,7 +50,7 @@ static void clear_table(struct table *table)
         free_session(table->entries[i]);
     }
     free(table->entries);
-    *table = (struct table){ .entries = NULL };
+    *table = (struct table){ .entries = nullptr };
 }
 
 /* Index of the first session whose id is not below `id`. */
@@ -77,7 +77,7 @@ static struct session *find(const struct table *table, uint64_t id)
 
     return index < table->n && table->entries[index]->id == id
                ? table->entries[index]
-               : NULL;
+               : nullptr;
 }
 
 /* Insert a copy of `session`. Errors: -EEXIST, -ENOMEM */
@@ -86,12 +86,12 @@ static int insert(struct table *table, const struct session *session)
     size_t index = lower_bound(table, session->id);
     struct session *copy;
 
-    if (find(table, session->id) != NULL) {
+    if (find(table, session->id) != nullptr) {
         return -EEXIST;
     }
     copy = ARRAY_GROW(&table->entries, table->n) == 0 ? malloc(sizeof *copy)
-                                                      : NULL;
-    if (copy == NULL) {
+                                                      : nullptr;
+    if (copy == nullptr) {
         return -ENOMEM;
     }
     *copy = *session;
@@ -116,7 +116,7 @@ static void erase(struct table *table, uint64_t id)
 
 void sessions_free(struct sessions *sessions)
 {
-    if (sessions != NULL) {
+    if (sessions != nullptr) {
         sessions_clear(sessions);
         (void)pthread_mutex_destroy(&sessions->lock);
         mapped_uses_close(&sessions->mapped);
@@ -150,7 +150,7 @@ static int add(struct sessions *sessions, uint64_t id, bool is_new)
         mark_incomplete(&session, session.heard_ms);
     }
     LOCK_GUARD(&sessions->lock);
-    if (sessions->live.n == 0 && sessions->on_change != NULL) {
+    if (sessions->live.n == 0 && sessions->on_change != nullptr) {
         sessions->on_change(sessions->context); /* the reaper has no timer */
     }
     return insert(&sessions->live, &session);
@@ -181,7 +181,7 @@ void sessions_remove(struct sessions *sessions, uint64_t id)
 
     LOCK_GUARD(&sessions->lock);
     session = sessions_find_locked(sessions, id);
-    sessions->n_writers -= session != NULL && session->writer_until_ms != 0;
+    sessions->n_writers -= session != nullptr && session->writer_until_ms != 0;
     erase(&sessions->live, id);
 }
 
@@ -190,9 +190,9 @@ static struct session *touch_locked(struct sessions *sessions, uint64_t id)
 {
     struct session *session = sessions_find_locked(sessions, id);
 
-    if (session == NULL || session->is_barred ||
+    if (session == nullptr || session->is_barred ||
         session->state != SESSION_AWAKE) {
-        return NULL;
+        return nullptr;
     }
     session->heard_ms = sessions->mono_ms();
     return session;
@@ -218,7 +218,7 @@ void sessions_set_quota(struct sessions *sessions, uint64_t id, uint64_t n)
 
     LOCK_GUARD(&sessions->lock);
     session = sessions_find_locked(sessions, id);
-    if (session != NULL) {
+    if (session != nullptr) {
         session->room = n;
         session->recount_ms = sessions->mono_ms() + RECOUNT_MS;
     }
@@ -231,9 +231,9 @@ int sessions_use_quota(struct sessions *sessions, uint64_t id, uint64_t n)
 
     LOCK_GUARD(&sessions->lock);
     session = sessions_find_locked(sessions, id);
-    if (session != NULL && session->room >= n) {
+    if (session != nullptr && session->room >= n) {
         session->room -= n;
-    } else if (session != NULL) {
+    } else if (session != nullptr) {
         rc = sessions->mono_ms() >= session->recount_ms ? -EAGAIN : -ENOLCK;
     }
     return rc;
@@ -246,7 +246,7 @@ void sessions_note_ops(struct sessions *sessions, uint64_t id, size_t n)
 
     LOCK_GUARD(&sessions->lock);
     session = sessions_find_locked(sessions, id);
-    if (session != NULL) {
+    if (session != nullptr) {
         session->active_ms = now_ms;
         if (now_ms - session->ops_since_ms >= SESSIONS_WRITER_MS) {
             session->ops_since_ms = now_ms;
@@ -286,13 +286,13 @@ uint32_t sessions_count_writers(struct sessions *sessions, uint64_t except)
         recount_writers_locked(sessions, now_ms);
     }
     own = sessions_find_locked(sessions, except);
-    return sessions->n_writers - (own != NULL && own->writer_until_ms != 0);
+    return sessions->n_writers - (own != nullptr && own->writer_until_ms != 0);
 }
 
 int sessions_touch(struct sessions *sessions, uint64_t id)
 {
     LOCK_GUARD(&sessions->lock);
-    return touch_locked(sessions, id) != NULL ? 0 : -ESTALE;
+    return touch_locked(sessions, id) != nullptr ? 0 : -ESTALE;
 }
 
 void sessions_bar(struct sessions *sessions, uint64_t id)
@@ -301,7 +301,7 @@ void sessions_bar(struct sessions *sessions, uint64_t id)
 
     LOCK_GUARD(&sessions->lock);
     session = sessions_find_locked(sessions, id);
-    if (session != NULL) {
+    if (session != nullptr) {
         session->is_barred = true;
     }
 }
@@ -313,11 +313,11 @@ int sessions_heartbeat(struct sessions *sessions,
                        size_t n_held)
 {
     struct session *session;
-    uint64_t *copy = NULL;
+    uint64_t *copy = nullptr;
 
     if (n_held > 0) {
         copy = malloc(n_held * sizeof *copy);
-        if (copy == NULL) {
+        if (copy == nullptr) {
             return -ENOMEM;
         }
         memcpy(copy, held, n_held * sizeof *copy);
@@ -325,7 +325,7 @@ int sessions_heartbeat(struct sessions *sessions,
     }
     (void)pthread_mutex_lock(&sessions->lock);
     session = touch_locked(sessions, id);
-    if (session != NULL) {
+    if (session != nullptr) {
         uint64_t *old = session->held;
 
         session->orphans_seen = orphans_seen;
@@ -335,7 +335,7 @@ int sessions_heartbeat(struct sessions *sessions,
     }
     (void)pthread_mutex_unlock(&sessions->lock);
     free(copy);
-    return session != NULL ? 0 : -ESTALE;
+    return session != nullptr ? 0 : -ESTALE;
 }
 
 void sessions_set_note(struct sessions *sessions,
@@ -348,8 +348,8 @@ void sessions_set_note(struct sessions *sessions,
 
     LOCK_GUARD(&sessions->lock);
     session = sessions_find_locked(sessions, id);
-    note = session != NULL ? realloc(session->note, size + 1) : NULL;
-    if (note != NULL) {
+    note = session != nullptr ? realloc(session->note, size + 1) : nullptr;
+    if (note != nullptr) {
         session->note = memcpy(note, bytes, size);
         session->note_size = size;
     }
@@ -372,14 +372,14 @@ int sessions_get_note(struct sessions *sessions,
 
     LOCK_GUARD(&sessions->lock);
     session = sessions_find_locked(sessions, id);
-    if (session != NULL) {
+    if (session != nullptr) {
         ret_note->idle_ms = sessions->mono_ms() - session->heard_ms;
         ret_note->is_dormant = session->has_slept;
         ret_note->size = session->note_size;
         ret_note->bytes = malloc(session->note_size + 1);
-        rc = ret_note->bytes != NULL ? 0 : -ENOMEM;
+        rc = ret_note->bytes != nullptr ? 0 : -ENOMEM;
     }
-    if (rc == 0 && session->note != NULL) {
+    if (rc == 0 && session->note != nullptr) {
         memcpy(ret_note->bytes, session->note, session->note_size);
     }
     return rc;
@@ -393,7 +393,7 @@ void sessions_note_read(struct sessions *sessions, uint64_t id)
 
     LOCK_GUARD(&sessions->lock);
     session = sessions_find_locked(sessions, id);
-    if (session != NULL) {
+    if (session != nullptr) {
         session->active_ms = sessions->mono_ms();
     }
 }
@@ -404,7 +404,7 @@ bool sessions_must_see_orphans(struct sessions *sessions, uint64_t id)
 
     LOCK_GUARD(&sessions->lock);
     session = sessions_find_locked(sessions, id);
-    return session == NULL || session->orphan_kept > session->orphans_seen ||
+    return session == nullptr || session->orphan_kept > session->orphans_seen ||
            !session_is_selective(sessions, session, sessions->mono_ms());
 }
 
@@ -414,8 +414,8 @@ void sessions_disclose(struct sessions *sessions, uint64_t id, uint64_t ino)
 
     LOCK_GUARD(&sessions->lock);
     session = find(&sessions->graces, id);
-    session = session != NULL ? session : sessions_find_locked(sessions, id);
-    if (session != NULL) {
+    session = session != nullptr ? session : sessions_find_locked(sessions, id);
+    if (session != nullptr) {
         coarse_set_add(&session->known, ino);
     }
 }
@@ -427,7 +427,7 @@ bool sessions_request_known(struct sessions *sessions, uint64_t id)
 
     LOCK_GUARD(&sessions->lock);
     session = sessions_find_locked(sessions, id);
-    is_requested = session != NULL && !session->is_complete &&
+    is_requested = session != nullptr && !session->is_complete &&
                    sessions->mono_ms() >= session->request_ms;
     if (is_requested) {
         session->is_requested = true;
@@ -445,7 +445,7 @@ void sessions_complete_known(struct sessions *sessions,
 
     LOCK_GUARD(&sessions->lock);
     session = sessions_find_locked(sessions, id);
-    if (session != NULL && session->is_requested) {
+    if (session != nullptr && session->is_requested) {
         coarse_set_merge(&session->known, keys, n_keys, shift);
         session->is_requested = false;
         session->is_complete = true;
@@ -558,17 +558,17 @@ int sessions_begin_grace(struct sessions *sessions,
 
     (void)pthread_mutex_lock(&sessions->lock);
     live = sessions_find_locked(sessions, id);
-    if (live != NULL) {
+    if (live != nullptr) {
         grace.known = live->known;
         grace.is_complete = live->is_complete;
     }
-    if (live != NULL && live->has_slept && live->next_orphan != 0) {
+    if (live != nullptr && live->has_slept && live->next_orphan != 0) {
         grace.expired_ms = live->expired_ms;
         grace.next_orphan = live->next_orphan;
     }
     rc = insert(&sessions->graces, &grace);
-    if (rc == 0 && live != NULL) {
-        live->known = (struct coarse_set){ .keys = NULL };
+    if (rc == 0 && live != nullptr) {
+        live->known = (struct coarse_set){ .keys = nullptr };
     }
     (void)pthread_mutex_unlock(&sessions->lock);
     return rc == -EEXIST ? 0 : rc;
@@ -584,19 +584,19 @@ void sessions_replace(struct sessions *sessions, uint64_t id, uint64_t previous)
     session = sessions_find_locked(sessions, id);
     lost = sessions_find_locked(sessions, previous);
     grace = find(&sessions->graces, previous);
-    if (session != NULL && previous != 0 && session->previous != previous) {
+    if (session != nullptr && previous != 0 && session->previous != previous) {
         session->previous = previous;
         mark_incomplete(session, sessions->mono_ms());
     }
-    if (session == NULL ||
+    if (session == nullptr ||
         session_number_client(id) != session_number_client(previous)) {
         return;
     }
-    if (grace != NULL) {
+    if (grace != nullptr) {
         grace->is_replaced = true;
     }
     /* A late heartbeat of the lost session names the newer one. */
-    if (sessions->has_dormancy && lost != NULL && previous < id &&
+    if (sessions->has_dormancy && lost != nullptr && previous < id &&
         lost->state < SESSION_CLAIMED) {
         session_enter_locked(sessions, lost, SESSION_CLAIMED);
     }

@@ -55,7 +55,7 @@
 static uint64_t *changed_of(const struct shared_leases *shared_leases,
                             uint64_t ino)
 {
-    assert(shared_leases->changed != NULL);
+    assert(shared_leases->changed != nullptr);
     return &shared_leases->changed[hash_u64(ino) % CHANGED_SLOTS];
 }
 
@@ -66,7 +66,7 @@ static bool is_released_locked(void *context, uint64_t session, uint64_t number)
 {
     const struct holder *holder = find_holder_locked(context, session);
 
-    return holder == NULL || holder->is_idle || holder->is_dormant ||
+    return holder == nullptr || holder->is_idle || holder->is_dormant ||
            holder->acked >= number;
 }
 
@@ -75,7 +75,7 @@ static bool is_waiting_locked(struct shared_leases *shared_leases,
                               uint64_t ticket)
 {
     bool is_alone = shared_leases->holders.n_entries == 1 &&
-                    find_holder_locked(shared_leases, session) != NULL;
+                    find_holder_locked(shared_leases, session) != nullptr;
 
     if (session == SHARED_LEASES_LISTENER) {
         return recall_waits_has_any(&shared_leases->waits, ticket);
@@ -93,7 +93,7 @@ int shared_leases_check(struct shared_leases *shared_leases,
 
     LOCK_GUARD(&shared_leases->lock);
     *ticket = *ticket != 0 ? *ticket : shared_leases->waits.ticket;
-    if (shared_leases->changed != NULL &&
+    if (shared_leases->changed != nullptr &&
         *ticket >= shared_leases->first_ticket) {
         rc = is_waiting_locked(shared_leases, session, *ticket) ? -EAGAIN : 0;
     }
@@ -122,7 +122,7 @@ static struct share *find_share_locked(
 {
     struct share *first = find_ring_locked(shared_leases, ino);
 
-    if (first == NULL || first->holder == holder) {
+    if (first == nullptr || first->holder == holder) {
         return first;
     }
     HASH_TABLE_FOR_EACH_MATCH (link, &shared_leases->by_holder,
@@ -133,7 +133,7 @@ static struct share *find_share_locked(
             return share;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static size_t count_shares_locked(const struct shared_leases *shared_leases)
@@ -150,13 +150,13 @@ static struct share *add_share_locked(struct shared_leases *shared_leases,
     struct share *share = malloc(sizeof *share);
 
     assert(holder->n_shares < SHARED_LEASES_PER_SESSION_MAX);
-    if (share == NULL) {
-        return NULL;
+    if (share == nullptr) {
+        return nullptr;
     }
     *share = (struct share){
         .next = share, .previous = share, .holder = holder, .ino = ino
     };
-    if (first == NULL) {
+    if (first == nullptr) {
         hash_table_insert(&shared_leases->by_ino, &share->link, hash_u64(ino));
     } else {
         share->next = first->next;
@@ -225,15 +225,15 @@ int shared_leases_take_news(struct shared_leases *shared_leases,
     int rc;
 
     LOCK_GUARD(&shared_leases->lock);
-    rc = shared_leases->changed == NULL ? -EREMCHG
-         : shared_leases->n_news == 0   ? -ENOENT
-                                        : 0;
+    rc = shared_leases->changed == nullptr ? -EREMCHG
+         : shared_leases->n_news == 0      ? -ENOENT
+                                           : 0;
     if (rc == 0) {
         struct holder *holder;
 
         *ret_session = shared_leases->news[--shared_leases->n_news];
         holder = find_holder_locked(shared_leases, *ret_session);
-        if (holder != NULL) {
+        if (holder != nullptr) {
             holder->is_listed = false;
         }
     }
@@ -246,7 +246,7 @@ static void trim_inos(struct holder *holder, size_t n)
     assert(n <= holder->n_inos);
     if (n == 0) {
         free(holder->inos);
-        holder->inos = NULL;
+        holder->inos = nullptr;
     } else {
         memmove(holder->inos, holder->inos + holder->n_inos - n,
                 n * sizeof *holder->inos);
@@ -288,7 +288,7 @@ static void end_all_locked(struct shared_leases *shared_leases,
 
     assert(holder->all >= holder->ended);
     holder->ended = holder->all;
-    while (next != NULL) {
+    while (next != nullptr) {
         struct share *share = next;
 
         next = LIST_NEXT(share, of_holder);
@@ -317,7 +317,7 @@ static void acknowledge_locked(struct shared_leases *shared_leases,
         struct share *share =
             find_share_locked(shared_leases, holder, holder->inos[i]);
 
-        if (share != NULL && is_released(share)) {
+        if (share != nullptr && is_released(share)) {
             free_share_locked(shared_leases, share);
         }
     }
@@ -332,7 +332,7 @@ void shared_leases_acknowledge(struct shared_leases *shared_leases,
 
     LOCK_GUARD(&shared_leases->lock);
     holder = find_holder_locked(shared_leases, session);
-    if (holder != NULL && number > holder->acked && number <= holder->last) {
+    if (holder != nullptr && number > holder->acked && number <= holder->last) {
         acknowledge_locked(shared_leases, holder, number);
     }
 }
@@ -345,8 +345,8 @@ int shared_leases_list_recalled(struct shared_leases *shared_leases,
 
     LOCK_GUARD(&shared_leases->lock);
     holder = find_holder_locked(shared_leases, session);
-    if (holder == NULL) {
-        return shared_leases->changed != NULL ? -ESTALE : -EREMCHG;
+    if (holder == nullptr) {
+        return shared_leases->changed != nullptr ? -ESTALE : -EREMCHG;
     }
     assert(holder->n_inos == holder->last - MAX(holder->all, holder->acked));
     assert(holder->n_inos <= SHARED_LEASE_RECALLS_MAX);
@@ -367,8 +367,8 @@ static struct holder *add_holder_locked(struct shared_leases *shared_leases,
 {
     struct holder *holder = calloc(1, sizeof *holder);
 
-    assert(shared_leases->changed != NULL);
-    if (holder != NULL) {
+    assert(shared_leases->changed != nullptr);
+    if (holder != nullptr) {
         holder->session = session;
         holder->until_ms = shared_leases->mono_ms() + SHARED_LEASE_TERM_MS;
         holder->last = shared_leases->first_number;
@@ -393,8 +393,8 @@ static void remove_holder_locked(struct shared_leases *shared_leases,
 void shared_leases_open(struct shared_leases *shared_leases, uint64_t session)
 {
     LOCK_GUARD(&shared_leases->lock);
-    if (shared_leases->changed != NULL &&
-        find_holder_locked(shared_leases, session) == NULL) {
+    if (shared_leases->changed != nullptr &&
+        find_holder_locked(shared_leases, session) == nullptr) {
         (void)add_holder_locked(shared_leases,
                                 session); /* else it gets no shares */
     }
@@ -406,7 +406,7 @@ void shared_leases_close(struct shared_leases *shared_leases, uint64_t session)
 
     LOCK_GUARD(&shared_leases->lock);
     holder = find_holder_locked(shared_leases, session);
-    if (holder != NULL) {
+    if (holder != nullptr) {
         remove_holder_locked(shared_leases, holder);
     }
 }
@@ -419,7 +419,7 @@ void shared_leases_set_idle(struct shared_leases *shared_leases,
 
     LOCK_GUARD(&shared_leases->lock);
     holder = find_holder_locked(shared_leases, session);
-    if (holder != NULL) {
+    if (holder != nullptr) {
         holder->is_idle = is_idle;
         holder->until_ms = is_idle ? 0 : holder->until_ms;
     }
@@ -433,7 +433,7 @@ void shared_leases_set_dormant(struct shared_leases *shared_leases,
 
     LOCK_GUARD(&shared_leases->lock);
     holder = find_holder_locked(shared_leases, session);
-    if (holder != NULL) {
+    if (holder != nullptr) {
         holder->is_dormant = is_dormant;
         holder->until_ms = is_dormant ? 0 : holder->until_ms;
     }
@@ -448,11 +448,12 @@ bool shared_leases_renew(struct shared_leases *shared_leases, uint64_t session)
     LOCK_GUARD(&shared_leases->lock);
     now_ms = shared_leases->mono_ms();
     holder = find_holder_locked(shared_leases, session);
-    if (holder != NULL && holder->acked >= holder->due) {
+    if (holder != nullptr && holder->acked >= holder->due) {
         holder->due = holder->last;
         holder->due_ms = now_ms + SHARED_LEASE_TERM_MS;
     }
-    is_renewed = holder != NULL && !holder->is_idle && now_ms < holder->due_ms;
+    is_renewed =
+        holder != nullptr && !holder->is_idle && now_ms < holder->due_ms;
     if (is_renewed) {
         holder->until_ms = now_ms + SHARED_LEASE_TERM_MS;
     }
@@ -465,7 +466,7 @@ void shared_leases_disclose(struct shared_leases *shared_leases,
                             uint64_t session,
                             uint64_t ino)
 {
-    if (session != 0 && shared_leases->disclosed != NULL) {
+    if (session != 0 && shared_leases->disclosed != nullptr) {
         shared_leases->disclosed(shared_leases->context, session, ino);
     }
 }
@@ -476,7 +477,7 @@ void shared_leases_observe(struct shared_leases *shared_leases,
 {
     shared_leases_disclose(shared_leases, session, ino);
     LOCK_GUARD(&shared_leases->lock);
-    if (shared_leases->changed != NULL) {
+    if (shared_leases->changed != nullptr) {
         recall_waits_observe(&shared_leases->waits, session, ino);
     }
 }
@@ -508,9 +509,9 @@ void shared_leases_recall_locked(struct shared_leases *shared_leases,
     struct share *share = find_share_locked(shared_leases, holder, ino);
     struct share none = { .holder = holder, .ino = ino };
 
-    if (share != NULL || is_forced) {
+    if (share != nullptr || is_forced) {
         change_share_locked(shared_leases, session,
-                            share != NULL ? share : &none, true);
+                            share != nullptr ? share : &none, true);
     }
 }
 
@@ -526,9 +527,9 @@ static void change_locked(struct shared_leases *shared_leases,
         recall_waits_change(&shared_leases->waits, session, ino);
     }
     *changed_of(shared_leases, ino) = shared_leases->waits.commit_seq + 1;
-    while (share != NULL) {
+    while (share != nullptr) {
         change_share_locked(shared_leases, session, share, waits);
-        share = share->next != first ? share->next : NULL;
+        share = share->next != first ? share->next : nullptr;
     }
 }
 
@@ -539,7 +540,7 @@ void shared_leases_change(struct shared_leases *shared_leases,
 {
     shared_leases_disclose(shared_leases, session, ino);
     LOCK_GUARD(&shared_leases->lock);
-    if (shared_leases->changed != NULL) {
+    if (shared_leases->changed != nullptr) {
         change_locked(shared_leases, session, ino, waits && session != 0);
     }
 }
@@ -592,7 +593,7 @@ static struct holder *choose_victim_locked(struct shared_leases *shared_leases,
                   RECALL_PERCENT)) {
         return requester;
     }
-    if (largest != NULL && largest->all > largest->ended) {
+    if (largest != nullptr && largest->all > largest->ended) {
         return largest;
     }
     largest = requester;
@@ -640,23 +641,23 @@ static bool grant_locked(struct shared_leases *shared_leases,
     struct share *share;
 
     recall_waits_observe(&shared_leases->waits, session, ino);
-    if (holder == NULL || shared_leases->mono_ms() >= holder->until_ms ||
+    if (holder == nullptr || shared_leases->mono_ms() >= holder->until_ms ||
         commit_seq < shared_leases->first_moment ||
         commit_seq < *changed_of(shared_leases, ino)) {
         return false;
     }
     share = find_share_locked(shared_leases, holder, ino);
-    if (share == NULL &&
+    if (share == nullptr &&
         !has_room_locked(shared_leases, holder, RECALL_PERCENT)) {
         make_room_locked(shared_leases, holder);
     }
-    if (share == NULL && has_room_locked(shared_leases, holder, 100)) {
+    if (share == nullptr && has_room_locked(shared_leases, holder, 100)) {
         share = add_share_locked(shared_leases, holder, ino);
     }
-    if (share != NULL) {
+    if (share != nullptr) {
         share->granted = holder->last;
     }
-    return share != NULL;
+    return share != nullptr;
 }
 
 bool shared_leases_grant(struct shared_leases *shared_leases,
@@ -666,7 +667,7 @@ bool shared_leases_grant(struct shared_leases *shared_leases,
 {
     shared_leases_disclose(shared_leases, session, ino);
     LOCK_GUARD(&shared_leases->lock);
-    return shared_leases->changed != NULL &&
+    return shared_leases->changed != nullptr &&
            grant_locked(shared_leases, session, ino, commit_seq);
 }
 
@@ -684,10 +685,10 @@ static void resign_locked(struct shared_leases *shared_leases)
     hash_table_close(&shared_leases->by_ino);
     hash_table_close(&shared_leases->by_holder);
     free(shared_leases->news);
-    shared_leases->news = NULL;
+    shared_leases->news = nullptr;
     shared_leases->n_news = 0;
     free(shared_leases->changed);
-    shared_leases->changed = NULL;
+    shared_leases->changed = nullptr;
 }
 
 void shared_leases_resign(struct shared_leases *shared_leases)
@@ -701,7 +702,7 @@ static int inherit_locked(struct shared_leases *shared_leases, uint64_t session)
 {
     struct holder *holder = add_holder_locked(shared_leases, session);
 
-    if (holder == NULL) {
+    if (holder == nullptr) {
         return -ENOMEM;
     }
     recall_all_locked(shared_leases, holder);
@@ -724,7 +725,7 @@ int shared_leases_lead(struct shared_leases *shared_leases,
     shared_leases->first_ticket = ++shared_leases->waits.ticket;
     shared_leases->changed =
         calloc(CHANGED_SLOTS, sizeof *shared_leases->changed);
-    rc = shared_leases->changed != NULL ? 0 : -ENOMEM;
+    rc = shared_leases->changed != nullptr ? 0 : -ENOMEM;
     for (size_t i = 0; i < n_sessions && rc == 0; i++) {
         rc = inherit_locked(shared_leases, sessions[i]);
     }
@@ -741,12 +742,12 @@ int shared_leases_new(int64_t (*mono_ms)(void),
     const struct recall_waits_config waits = { mono_ms, is_released_locked,
                                                shared_leases };
 
-    if (shared_leases == NULL) {
+    if (shared_leases == nullptr) {
         return -ENOMEM;
     }
     shared_leases->mono_ms = mono_ms;
     recall_waits_init(&shared_leases->waits, &waits);
-    (void)pthread_mutex_init(&shared_leases->lock, NULL);
+    (void)pthread_mutex_init(&shared_leases->lock, nullptr);
     *ret_shares = shared_leases;
     return 0;
 }
@@ -761,7 +762,7 @@ void shared_leases_on_disclosure(struct shared_leases *shared_leases,
 
 void shared_leases_free(struct shared_leases *shared_leases)
 {
-    if (shared_leases != NULL) {
+    if (shared_leases != nullptr) {
         shared_leases_resign(shared_leases);
         (void)pthread_mutex_destroy(&shared_leases->lock);
         free(shared_leases);

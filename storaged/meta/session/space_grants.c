@@ -35,18 +35,18 @@ int space_grants_new(uint64_t reserve, struct space_grants **ret_grants)
 {
     struct space_grants *grants = calloc(1, sizeof *grants);
 
-    if (grants == NULL) {
+    if (grants == nullptr) {
         return -ENOMEM;
     }
     grants->reserve = reserve;
-    (void)pthread_mutex_init(&grants->lock, NULL);
+    (void)pthread_mutex_init(&grants->lock, nullptr);
     *ret_grants = grants;
     return 0;
 }
 
 void space_grants_free(struct space_grants *grants)
 {
-    if (grants != NULL) {
+    if (grants != nullptr) {
         (void)pthread_mutex_destroy(&grants->lock);
         free(grants->list);
         free(grants);

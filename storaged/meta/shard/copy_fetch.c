@@ -61,7 +61,7 @@ struct take {
 
 static bool is_cancelled(const struct take *take)
 {
-    return take->fetch->cancel != NULL && atomic_load(take->fetch->cancel);
+    return take->fetch->cancel != nullptr && atomic_load(take->fetch->cancel);
 }
 
 static int64_t stall_timeout_ms(const struct take *take)
@@ -130,7 +130,7 @@ static int ask(struct take *take, struct rpc_call *call)
         .deadline_ms = clock_mono_ms() + stall_timeout_ms(take),
         .done = done,
     };
-    if (queue == NULL) {
+    if (queue == nullptr) {
         return -ENOMEM;
     }
     rpc_call_start(queue, take->peer, call);
@@ -234,7 +234,7 @@ static int pause_or_fail(struct take *take, int rc, const char *what)
     if (clock_mono_ms() - take->moved_ms >= stall_timeout_ms(take)) {
         return fail(take, rc, what);
     }
-    (void)nanosleep(&pause, NULL);
+    (void)nanosleep(&pause, nullptr);
     return is_cancelled(take) ? fail(take, -ECANCELED, "cancelled") : 0;
 }
 
@@ -316,7 +316,7 @@ static int fetch_all(struct take *take)
     move(take);
     while (rc == 0 && (take->copy == 0 || take->offset < take->size)) {
         rc = fetch_piece(take);
-        if (rc == 0 && take->copy != 0 && take->fetch->progress != NULL) {
+        if (rc == 0 && take->copy != 0 && take->fetch->progress != nullptr) {
             take->fetch->progress(take->fetch->context, take->offset,
                                   take->size);
         }
@@ -344,7 +344,7 @@ static int check_content(struct take *take, struct meta_sql *sql)
     int rc = page_convert_shard_copy(fetch->path);
 
     if (rc == 0) {
-        rc = meta_sql_open(fetch->path, NULL, CHECK_CACHE_KIB, sql, &why);
+        rc = meta_sql_open(fetch->path, nullptr, CHECK_CACHE_KIB, sql, &why);
     }
     if (rc == 0) {
         rc = meta_schema_check(sql, fetch->path, fetch->cluster, &fetch->id,
@@ -433,7 +433,7 @@ static int begin(struct take *take)
         return -EINVAL;
     }
     take->data = malloc(META_COPY_CHUNK);
-    if (take->data == NULL) {
+    if (take->data == nullptr) {
         return -ENOMEM;
     }
     meta_create_remove(fetch->path);

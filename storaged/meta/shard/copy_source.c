@@ -72,7 +72,7 @@ struct copy_source {
 static void drop_copy(struct source_group *group)
 {
     meta_copy_free(group->copy);
-    group->copy = NULL;
+    group->copy = nullptr;
     group->id = 0;
 }
 
@@ -86,7 +86,7 @@ static uint64_t count_unwritten(struct copy_source *source)
     LIST_FOREACH (group, &source->groups, link) {
         struct meta_copy_state state = { .is_ready = true };
 
-        if (group->copy != NULL) {
+        if (group->copy != nullptr) {
             meta_copy_get_state(group->copy, &state);
         }
         size += state.is_ready ? 0 : state.size - MIN(state.made, state.size);
@@ -103,7 +103,7 @@ static int make_copy(struct copy_source *source,
                                  group->group, source->next_id);
     int rc = -ENOMEM;
 
-    if (file != NULL) {
+    if (file != nullptr) {
         rc = meta_copy_begin(group->db, file, applied_min,
                              source->reserve + count_unwritten(source),
                              ret_copy);
@@ -121,7 +121,7 @@ static int begin_copy(struct copy_source *source,
     struct meta_copy *copy;
     int rc = make_copy(source, group, applied_min, &copy);
 
-    if (rc == -ENOSPC && group->copy != NULL) {
+    if (rc == -ENOSPC && group->copy != nullptr) {
         drop_copy(group);
         rc = make_copy(source, group, applied_min, &copy);
     }
@@ -167,7 +167,7 @@ static bool is_copying(const struct source_group *group)
 {
     struct meta_copy_state state;
 
-    if (group->copy == NULL) {
+    if (group->copy == nullptr) {
         return false;
     }
     meta_copy_get_state(group->copy, &state);
@@ -179,7 +179,7 @@ static struct source_group *find_work(const struct copy_source *source)
 {
     struct source_group *group = LIST_FIRST(&source->groups);
 
-    while (group != NULL && !is_copying(group)) {
+    while (group != nullptr && !is_copying(group)) {
         group = LIST_NEXT(group, link);
     }
     return group;
@@ -204,8 +204,8 @@ static void answer_chunk(struct source_group *group,
         return;
     }
     buf = buf_new(META_COPY_CHUNK);
-    if (buf == NULL) {
-        meta_reply_error(rpc, ENOMEM, NULL);
+    if (buf == nullptr) {
+        meta_reply_error(rpc, ENOMEM, nullptr);
         return;
     }
     gabion__fetch_database_reply__init(&reply);
@@ -238,7 +238,7 @@ static void answer_progress(const struct source_group *group,
     reply.size = state->size;
     reply.made = state->made;
     reply.applied = state->applied;
-    rpc_reply(rpc, &reply.base, NULL, 0, 0);
+    rpc_reply(rpc, &reply.base, nullptr, 0, 0);
 }
 
 /* Find or begin the copy for the request. Errors: -ENOENT the copy that it
@@ -250,7 +250,7 @@ static int find_copy(struct copy_source *source,
 {
     int rc;
 
-    if (group->copy != NULL) {
+    if (group->copy != nullptr) {
         bool is_wanted;
 
         meta_copy_get_state(group->copy, ret_state);
@@ -281,13 +281,13 @@ static void answer(struct copy_source *source,
     bool is_end;
     int rc;
 
-    if (group == NULL) {
+    if (group == nullptr) {
         meta_reply_error(rpc, ENOENT, "this node has no replica of the shard");
         return;
     }
     rc = find_copy(source, group, request, &state);
     if (rc != 0) {
-        meta_reply_error(rpc, -rc, NULL);
+        meta_reply_error(rpc, -rc, nullptr);
         return;
     }
     is_end = state.is_ready && request->offset < state.size &&
@@ -307,7 +307,7 @@ static struct source_group *find_leaving(const struct copy_source *source)
 {
     struct source_group *group = LIST_FIRST(&source->groups);
 
-    while (group != NULL && !group->is_leaving) {
+    while (group != nullptr && !group->is_leaving) {
         group = LIST_NEXT(group, link);
     }
     return group;
@@ -325,7 +325,7 @@ static struct source_group *find_idle(const struct copy_source *source,
     LIST_FOREACH (g, &source->groups, link) {
         int64_t left_ms = g->expires_ms - now_ms;
 
-        if (g->copy == NULL) {
+        if (g->copy == nullptr) {
             continue;
         }
         if (left_ms <= 0) {
@@ -335,7 +335,7 @@ static struct source_group *find_idle(const struct copy_source *source,
             *ret_delay_ms = left_ms;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static void unlink_group_locked(struct copy_source *source,
@@ -350,7 +350,7 @@ static struct waiting *take_waiting_locked(struct copy_source *source)
 {
     struct waiting *waiting = STAILQ_FIRST(&source->waiting);
 
-    if (waiting != NULL) {
+    if (waiting != nullptr) {
         STAILQ_REMOVE_HEAD(&source->waiting, link);
         source->n_waiting--;
     }
@@ -362,7 +362,7 @@ static struct source_group *find_group(const struct copy_source *source,
 {
     struct source_group *group = LIST_FIRST(&source->groups);
 
-    while (group != NULL && group->group != number) {
+    while (group != nullptr && group->group != number) {
         group = LIST_NEXT(group, link);
     }
     return group;
@@ -385,30 +385,30 @@ static bool work_locked(struct copy_source *source, int64_t *ret_delay_ms)
     struct source_group *leaving = find_leaving(source);
     struct source_group *idle = find_idle(source, ret_delay_ms);
     struct source_group *work = find_work(source);
-    struct source_group *asked = NULL;
-    struct waiting *waiting = NULL;
+    struct source_group *asked = nullptr;
+    struct waiting *waiting = nullptr;
 
-    if (leaving == NULL && idle == NULL) {
+    if (leaving == nullptr && idle == nullptr) {
         waiting = take_waiting_locked(source);
-        asked =
-            waiting != NULL ? find_group(source, group_of(waiting->rpc)) : NULL;
-        if (waiting == NULL && work == NULL) {
+        asked = waiting != nullptr ? find_group(source, group_of(waiting->rpc))
+                                   : nullptr;
+        if (waiting == nullptr && work == nullptr) {
             return false;
         }
     }
     (void)pthread_mutex_unlock(&source->lock);
-    if (leaving != NULL) {
+    if (leaving != nullptr) {
         drop_copy(leaving);
-    } else if (idle != NULL) {
+    } else if (idle != nullptr) {
         drop_copy(idle);
-    } else if (waiting != NULL) {
+    } else if (waiting != nullptr) {
         answer(source, asked, waiting->rpc);
         free(waiting);
     } else {
         step_copy(source, work);
     }
     (void)pthread_mutex_lock(&source->lock);
-    if (leaving != NULL) {
+    if (leaving != nullptr) {
         unlink_group_locked(source, leaving);
     }
     return true;
@@ -437,8 +437,8 @@ static void handle_fetch(struct rpc_request *rpc, void *context)
         return;
     }
     waiting = calloc(1, sizeof *waiting);
-    if (waiting == NULL) {
-        meta_reply_error(rpc, ENOMEM, NULL);
+    if (waiting == nullptr) {
+        meta_reply_error(rpc, ENOMEM, nullptr);
         return;
     }
     waiting->rpc = rpc;
@@ -455,7 +455,7 @@ static void handle_fetch(struct rpc_request *rpc, void *context)
     (void)pthread_mutex_unlock(&source->lock);
     if (error != 0) {
         free(waiting);
-        meta_reply_error(rpc, error, NULL);
+        meta_reply_error(rpc, error, nullptr);
     }
 }
 
@@ -468,13 +468,13 @@ int copy_source_add(struct copy_source *source,
     struct source_group *added = calloc(1, sizeof *added);
     int rc = 0;
 
-    if (added == NULL) {
+    if (added == nullptr) {
         return -ENOMEM;
     }
     added->group = group;
     added->db = db;
     (void)pthread_mutex_lock(&source->lock);
-    if (find_group(source, group) == NULL) {
+    if (find_group(source, group) == nullptr) {
         LIST_INSERT_HEAD(&source->groups, added, link);
     } else {
         rc = -EEXIST;
@@ -491,7 +491,7 @@ void copy_source_remove(struct copy_source *source, uint32_t group)
     struct source_group *found;
 
     LOCK_GUARD(&source->lock);
-    while ((found = find_group(source, group)) != NULL) {
+    while ((found = find_group(source, group)) != nullptr) {
         if (!source->is_running) {
             drop_copy(found);
             unlink_group_locked(source, found);
@@ -528,20 +528,20 @@ static struct copy_source *source_new(const struct copy_source_config *config)
 {
     struct copy_source *source = calloc(1, sizeof *source);
 
-    if (source == NULL) {
-        return NULL;
+    if (source == nullptr) {
+        return nullptr;
     }
     source->cluster = config->cluster;
     source->reserve = config->reserve;
     source->idle_ms = config->idle_ms != 0 ? config->idle_ms : IDLE_MS;
     source->next_id = (uint64_t)clock_real_ns();
     STAILQ_INIT(&source->waiting);
-    (void)pthread_mutex_init(&source->lock, NULL);
-    (void)pthread_cond_init(&source->left, NULL);
+    (void)pthread_mutex_init(&source->lock, nullptr);
+    (void)pthread_cond_init(&source->left, nullptr);
     source->dir = strdup(config->dir);
-    if (source->dir == NULL) {
+    if (source->dir == nullptr) {
         copy_source_free(source);
-        return NULL;
+        return nullptr;
     }
     return source;
 }
@@ -558,7 +558,7 @@ int copy_source_new(const struct copy_source_config *config,
         return rc;
     }
     *ret_source = source_new(config);
-    if (*ret_source == NULL) {
+    if (*ret_source == nullptr) {
         errmsg_set(msg, "out of memory");
         return -ENOMEM;
     }
@@ -567,7 +567,7 @@ int copy_source_new(const struct copy_source_config *config,
 
 void copy_source_free(struct copy_source *source)
 {
-    if (source == NULL) {
+    if (source == nullptr) {
         return;
     }
     assert(!source->is_running && LIST_EMPTY(&source->groups));
@@ -599,8 +599,8 @@ void copy_source_stop(struct copy_source *source)
         drop_copy(group);
     }
     (void)pthread_cond_broadcast(&source->left);
-    while ((waiting = take_waiting_locked(source)) != NULL) {
-        meta_reply_error(waiting->rpc, ECANCELED, NULL);
+    while ((waiting = take_waiting_locked(source)) != nullptr) {
+        meta_reply_error(waiting->rpc, ECANCELED, nullptr);
         free(waiting);
     }
 }

@@ -21,7 +21,7 @@ static unsigned field_offset(const ProtobufCMessageDescriptor *type,
     const ProtobufCFieldDescriptor *field =
         protobuf_c_message_descriptor_get_field_by_name(type, name);
 
-    assert(field != NULL);
+    assert(field != nullptr);
     return field->offset;
 }
 
@@ -89,7 +89,7 @@ static void reply_head(struct rpc_request *request,
         memcpy(reply.bytes + field_offset(reply_type, "leader"), &leader,
                sizeof leader);
     }
-    rpc_reply(request, &reply.base, NULL, 0, 0);
+    rpc_reply(request, &reply.base, nullptr, 0, 0);
 }
 
 void meta_reply_error(struct rpc_request *request,
@@ -98,7 +98,7 @@ void meta_reply_error(struct rpc_request *request,
 {
     struct errmsg text;
 
-    errmsg_set(&text, "%s", detail != NULL ? detail : err_text(error));
+    errmsg_set(&text, "%s", detail != nullptr ? detail : err_text(error));
     if (error == EINVAL) {
         log_refusal(request, text.text);
     }
@@ -122,7 +122,7 @@ void meta_reply_result(struct rpc_request *request,
 
     if (shard_has_stepped_down(rc)) {
         meta_reply_not_leader(request, shard_leader_node(shard));
-    } else if (rc == -EIO && detail == NULL) {
+    } else if (rc == -EIO && detail == nullptr) {
         if (log_limit_allow(&limit, LOG_PERIOD_MS, &dropped)) {
             log_error("metadata request failed method=%s error=\"%s\"",
                       rpc_request_method(request)->path, err_text(rc));
@@ -147,12 +147,12 @@ void *meta_reply_copy(const ProtobufCMessage *message)
 {
     size_t size = protobuf_c_message_get_packed_size(message);
     uint8_t *packed = malloc(size + 1);
-    ProtobufCMessage *copy = NULL;
+    ProtobufCMessage *copy = nullptr;
 
-    if (packed != NULL) {
+    if (packed != nullptr) {
         (void)protobuf_c_message_pack(message, packed);
-        copy =
-            protobuf_c_message_unpack(message->descriptor, NULL, size, packed);
+        copy = protobuf_c_message_unpack(message->descriptor, nullptr, size,
+                                         packed);
     }
     free(packed);
     return copy;

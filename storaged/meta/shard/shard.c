@@ -103,7 +103,7 @@ static void fail_waiting_reads(struct shard *shard)
 
     (void)pthread_mutex_lock(&shard->lock);
     reads = shard->reads;
-    shard->reads = NULL;
+    shard->reads = nullptr;
     (void)pthread_mutex_unlock(&shard->lock);
     shard_end_reads(reads, -EREMCHG);
 }
@@ -167,7 +167,7 @@ int shard_new(const struct shard_config *config, struct shard **ret_shard)
     const struct shard_host *host = config->host;
     unsigned number = config->id.shard;
 
-    if (shard == NULL) {
+    if (shard == nullptr) {
         return -ENOMEM;
     }
     shard->config = *config;
@@ -178,23 +178,23 @@ int shard_new(const struct shard_config *config, struct shard **ret_shard)
         shard->config.snapshot_entries = SHARD_SNAPSHOT_ENTRIES;
     }
     shard->queue_end = &shard->queue;
-    (void)pthread_mutex_init(&shard->lock, NULL);
-    (void)pthread_mutex_init(&shard->store_lock, NULL);
-    (void)pthread_cond_init(&shard->store_idle, NULL);
-    (void)pthread_cond_init(&shard->read_end, NULL);
+    (void)pthread_mutex_init(&shard->lock, nullptr);
+    (void)pthread_mutex_init(&shard->store_lock, nullptr);
+    (void)pthread_cond_init(&shard->store_idle, nullptr);
+    (void)pthread_cond_init(&shard->read_end, nullptr);
     pool_task_init(&shard->apply_task, host->appliers, number, shard_apply);
     pool_task_init(&shard->checkpoint_task, host->checkpointers, number,
                    shard_checkpoint);
     pool_task_init(&shard->install_task, host->installers, number,
                    shard_install);
     pool_task_init(&shard->repair_task, host->installers, number, shard_repair);
-    if (config->map != NULL) {
+    if (config->map != nullptr) {
         (void)cluster_map_ref(config->map);
     }
     shard->path = strdup(config->path);
     shard->config.path = shard->path;
-    if (shard->path == NULL || page_watch_new(shard->path, shard_note_damage,
-                                              shard, &shard->watch) != 0) {
+    if (shard->path == nullptr || page_watch_new(shard->path, shard_note_damage,
+                                                 shard, &shard->watch) != 0) {
         shard_free(shard);
         return -ENOMEM;
     }
@@ -266,11 +266,11 @@ int shard_leave(struct shard *shard)
 
 void shard_free(struct shard *shard)
 {
-    if (shard == NULL) {
+    if (shard == nullptr) {
         return;
     }
-    assert(!shard->is_started && shard->db == NULL);
-    assert(shard->in_flight == NULL && shard->queue == NULL);
+    assert(!shard->is_started && shard->db == nullptr);
+    assert(shard->in_flight == nullptr && shard->queue == nullptr);
     page_watch_free(shard->watch);
     free(shard->roles);
     free(shard->committed);
@@ -334,7 +334,7 @@ uint32_t shard_feature_level(struct shard *shard)
     const struct meta_db *db = shard_hold(shard);
     uint32_t level = 0;
 
-    if (db != NULL) {
+    if (db != nullptr) {
         level = meta_db_feature_level(db);
         shard_release(shard);
     }
@@ -344,9 +344,9 @@ uint32_t shard_feature_level(struct shard *shard)
 bool shard_is_below(struct shard *shard, uint32_t feature_level)
 {
     const struct meta_db *db = shard_hold(shard);
-    bool is_below = db != NULL && meta_db_feature_level(db) < feature_level;
+    bool is_below = db != nullptr && meta_db_feature_level(db) < feature_level;
 
-    if (db != NULL) {
+    if (db != nullptr) {
         shard_release(shard);
     }
     return is_below;

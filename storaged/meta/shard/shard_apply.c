@@ -49,7 +49,7 @@ static int push_committed_locked(struct shard *shard,
     if (rc == 0) {
         shard->committed[shard->n_committed] = *entry;
         shard->committed[shard->n_committed].data =
-            entry->kind == ENTRY_OPS ? buf_ref(entry->data) : NULL;
+            entry->kind == ENTRY_OPS ? buf_ref(entry->data) : nullptr;
         shard->n_committed++;
         shard->committed_bytes += entry->size;
     }
@@ -102,7 +102,7 @@ static void end_read(struct shard_read *read, int rc)
 
 void shard_end_reads(struct shard_read *read, int rc)
 {
-    while (read != NULL) {
+    while (read != nullptr) {
         struct shard_read *next = read->next;
 
         end_read(read, rc);
@@ -121,7 +121,7 @@ void shard_drop_queues(struct shard *shard)
     shard->n_committed = 0;
     shard->committed_bytes = 0;
     reads = shard->reads;
-    shard->reads = NULL;
+    shard->reads = nullptr;
     (void)pthread_mutex_unlock(&shard->lock);
     shard_end_reads(reads, -EREMCHG);
 }
@@ -157,14 +157,14 @@ static int decode(struct arena *arena, struct applied *applied)
 {
     const struct buf *data = applied->entry.data;
 
-    if (data == NULL) {
+    if (data == nullptr) {
         applied->batch = ARENA_NEW(arena, Gabion__Batch, 1);
         gabion__batch__init(applied->batch);
         return 0;
     }
     applied->batch =
         arena_unpack(arena, &gabion__batch__descriptor, data->data, data->size);
-    if (applied->batch == NULL) {
+    if (applied->batch == nullptr) {
         return -EILSEQ;
     }
     return applied->batch->version <= APPLY_VERSION ? 0 : -EPROTONOSUPPORT;
@@ -237,7 +237,7 @@ static void count(struct shard *shard, const struct applied *applied, size_t n)
     shard->shrink.is_done = false;
     for (size_t i = 0; i < n; i++) {
         size_t size =
-            applied[i].entry.data != NULL ? applied[i].entry.data->size : 0;
+            applied[i].entry.data != nullptr ? applied[i].entry.data->size : 0;
 
         shard->stats.entries++;
         shard->stats.ops += applied[i].batch->n_op;
@@ -277,7 +277,7 @@ static void report_conflicts(struct shard *shard,
                         op->body_case == GABION__OP__BODY_COMMIT_WRITES,
         };
 
-        if (leased.ino != 0 && shard->config.leased != NULL) {
+        if (leased.ino != 0 && shard->config.leased != nullptr) {
             shard->config.leased(shard->config.context, &leased);
         }
     }
@@ -294,7 +294,7 @@ static void finish(struct shard *shard, struct applied *applied, size_t n)
     }
     count(shard, applied, n);
     for (size_t i = 0; i < n; i++) {
-        if (shard->config.applied != NULL) {
+        if (shard->config.applied != nullptr) {
             shard->config.applied(shard->config.context, applied[i].batch);
         }
         report_conflicts(shard, applied[i].batch, &applied[i].results);
@@ -377,12 +377,12 @@ static bool apply_portion(struct shard *shard, struct meta_db *db)
 static struct shard_read *take_reads(struct shard *shard)
 {
     uint64_t applied = shard_applied(shard);
-    struct shard_read *ready = NULL;
+    struct shard_read *ready = nullptr;
     struct shard_read **ready_end = &ready;
     struct shard_read **place = &shard->reads;
 
     LOCK_GUARD(&shard->lock);
-    while (*place != NULL) {
+    while (*place != nullptr) {
         struct shard_read *read = *place;
 
         if (read->check.index <= applied) {
@@ -393,7 +393,7 @@ static struct shard_read *take_reads(struct shard *shard)
             place = &read->next;
         }
     }
-    *ready_end = NULL;
+    *ready_end = nullptr;
     return ready;
 }
 
@@ -417,8 +417,9 @@ static void report_roles(struct shard *shard)
     struct shard_role role;
 
     while (take_role(shard, &role)) {
-        if (shard->config.led == NULL || (role.leads == shard->reported_leads &&
-                                          role.term == shard->reported_term)) {
+        if (shard->config.led == nullptr ||
+            (role.leads == shard->reported_leads &&
+             role.term == shard->reported_term)) {
             continue;
         }
         if (role.leads || shard->reported_leads) {
@@ -454,7 +455,7 @@ void shard_apply(struct pool_task *task)
 
     shard->applying_since_ms = clock_mono_ms();
     report_roles(shard);
-    if (db != NULL) {
+    if (db != nullptr) {
         meta_db_observe(db, &shard->config.observer);
         while (!atomic_load(&shard->is_suspended) && apply_portion(shard, db)) {
             shard_end_reads(take_reads(shard), 0);
@@ -485,9 +486,9 @@ void shard_resume(struct shard *shard)
 static bool has_deferred_commit(struct shard *shard)
 {
     const struct meta_db *db = shard_hold(shard);
-    bool has = db != NULL && meta_db_flush_due_ms(db) != 0;
+    bool has = db != nullptr && meta_db_flush_due_ms(db) != 0;
 
-    if (db != NULL) {
+    if (db != nullptr) {
         shard_release(shard);
     }
     return has;

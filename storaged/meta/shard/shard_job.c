@@ -26,7 +26,7 @@ void shard_job_add(struct shard_job *owner,
                                .type = type,
                                .state = owner,
                                .previous = jobs->last };
-    (void)pthread_mutex_init(&job->lock, NULL);
+    (void)pthread_mutex_init(&job->lock, nullptr);
     jobs->last = job;
 }
 
@@ -36,17 +36,17 @@ void *shard_job_new(struct shard_jobs *jobs, const struct shard_job_type *type)
 
     assert(type->size >= sizeof *job);
     if (jobs->rc != 0) {
-        return NULL;
+        return nullptr;
     }
     job = calloc(1, type->size);
-    if (job == NULL) {
+    if (job == nullptr) {
         jobs->rc = -ENOMEM;
-        return NULL;
+        return nullptr;
     }
     job->host = jobs;
     shard_job_add(job, job, type);
-    jobs->rc = type->init != NULL ? type->init(job) : 0;
-    return jobs->rc == 0 ? job : NULL;
+    jobs->rc = type->init != nullptr ? type->init(job) : 0;
+    return jobs->rc == 0 ? job : nullptr;
 }
 
 void shard_job_redirect(struct shard_job *job)
@@ -66,8 +66,8 @@ static int64_t step(void *context)
         return job->type->lead(job->state);
     }
     shard_job_redirect(job);
-    return job->type->follow != NULL ? job->type->follow(job->state)
-                                     : WORKER_NO_TIMER;
+    return job->type->follow != nullptr ? job->type->follow(job->state)
+                                        : WORKER_NO_TIMER;
 }
 
 int shard_jobs_start(struct shard_jobs *jobs)
@@ -75,7 +75,7 @@ int shard_jobs_start(struct shard_jobs *jobs)
     int rc = 0;
 
     assert(jobs->rc == 0);
-    for (struct shard_job *job = jobs->last; job != NULL && rc == 0;
+    for (struct shard_job *job = jobs->last; job != nullptr && rc == 0;
          job = job->previous) {
         rc = (job->type->has_own_thread ? worker_start : worker_start_shared)(
             &job->worker, job->type->name, step, job, job->type->pause_ms);
@@ -86,13 +86,15 @@ int shard_jobs_start(struct shard_jobs *jobs)
 void shard_jobs_stop(struct shard_jobs *jobs)
 {
     /* A step may poll the worker of the job whose state it shares. */
-    for (struct shard_job *job = jobs->last; job != NULL; job = job->previous) {
+    for (struct shard_job *job = jobs->last; job != nullptr;
+         job = job->previous) {
         worker_request_stop(&job->worker);
     }
-    for (struct shard_job *job = jobs->last; job != NULL; job = job->previous) {
+    for (struct shard_job *job = jobs->last; job != nullptr;
+         job = job->previous) {
         worker_stop(&job->worker);
         shard_job_redirect(job);
-        if (job->type->stop != NULL) {
+        if (job->type->stop != nullptr) {
             job->type->stop(job->state);
         }
     }
@@ -100,12 +102,12 @@ void shard_jobs_stop(struct shard_jobs *jobs)
 
 void shard_jobs_free(struct shard_jobs *jobs)
 {
-    while (jobs->last != NULL) {
+    while (jobs->last != nullptr) {
         struct shard_job *job = jobs->last;
 
         assert(job->n_requests == 0);
         jobs->last = job->previous;
-        if (job->type->close != NULL) {
+        if (job->type->close != nullptr) {
             job->type->close(job->state);
         }
         (void)pthread_mutex_destroy(&job->lock);
@@ -178,7 +180,7 @@ int shard_job_round_advance(struct shard_job_round *round,
                             const struct object_id *last)
 {
     assert(!round->is_over);
-    if (last == NULL || object_id_compare(last, &round->last) > 0) {
+    if (last == nullptr || object_id_compare(last, &round->last) > 0) {
         round->is_over = true;
         return 0;
     }

@@ -89,8 +89,8 @@ void shard_purge(struct shard *shard)
                              shard->purge.next_ms - now_ms);
         return;
     }
-    db = shard_number(shard) == 0 ? shard_hold(shard) : NULL;
-    if (db == NULL) {
+    db = shard_number(shard) == 0 ? shard_hold(shard) : nullptr;
+    if (db == nullptr) {
         return;
     }
     rc = purge_database(shard, db);

@@ -112,7 +112,7 @@ static int refetch(struct shard *shard, struct errmsg *msg)
     rc = config->fetch(config->fetch_context, &fetch, msg);
     if (rc == 0) {
         meta_create_remove(shard->path);
-        rc = meta_replace(shard->path, copy, NULL, msg);
+        rc = meta_replace(shard->path, copy, nullptr, msg);
     }
     free(copy);
     return rc;

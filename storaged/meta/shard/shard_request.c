@@ -50,9 +50,9 @@
 
 static void end_one(struct shard_request *request, int rc)
 {
-    assert(rc == 0 || request->results == NULL);
+    assert(rc == 0 || request->results == nullptr);
     buf_unref(request->data);
-    request->data = NULL;
+    request->data = nullptr;
     request->rc = rc;
     request->done(request);
 }
@@ -61,7 +61,7 @@ static void end_one(struct shard_request *request, int rc)
 static void shard_end_requests(struct shard_request *request, int rc)
 {
     assert(rc < 0);
-    while (request != NULL) {
+    while (request != nullptr) {
         struct shard_request *next = request->next;
 
         end_one(request, rc);
@@ -90,26 +90,26 @@ static struct shard_request *take_queue_locked(struct shard *shard)
 {
     struct shard_request *queue = shard->queue;
 
-    assert(*shard->queue_end == NULL);
-    shard->queue = NULL;
+    assert(*shard->queue_end == nullptr);
+    shard->queue = nullptr;
     shard->queue_end = &shard->queue;
     return queue;
 }
 
 void shard_end_all(struct shard *shard, int rc)
 {
-    struct shard_request *all = NULL;
+    struct shard_request *all = nullptr;
     struct shard_request **end = &all;
 
     (void)pthread_mutex_lock(&shard->lock);
-    while (shard->in_flight != NULL) {
+    while (shard->in_flight != nullptr) {
         struct entry *entry = pop_in_flight_locked(shard);
 
         *end = entry->requests;
-        while (*end != NULL) {
+        while (*end != nullptr) {
             end = &(*end)->next;
         }
-        entry->requests = NULL;
+        entry->requests = nullptr;
         if (entry->is_placed) { /* else the raft node still has it */
             entry_free(entry);
         }
@@ -124,10 +124,10 @@ void shard_end_all(struct shard *shard, int rc)
 static void end_with_results(struct shard_request *request,
                              Gabion__OpResult **results)
 {
-    while (request != NULL) {
+    while (request != nullptr) {
         struct shard_request *next = request->next;
 
-        assert(results != NULL || request->n_ops == 0);
+        assert(results != nullptr || request->n_ops == 0);
         request->results = results;
         results += request->n_ops;
         end_one(request, 0);
@@ -140,22 +140,22 @@ void shard_end_applied(struct shard *shard,
                        uint64_t term,
                        Gabion__OpResult **results)
 {
-    struct entry *entry = NULL;
+    struct entry *entry = nullptr;
     bool is_ours;
 
     (void)pthread_mutex_lock(&shard->lock);
-    if (shard->in_flight != NULL && shard->in_flight->is_placed &&
+    if (shard->in_flight != nullptr && shard->in_flight->is_placed &&
         shard->in_flight->submission.index <= index) {
         entry = pop_in_flight_locked(shard);
     }
     (void)pthread_mutex_unlock(&shard->lock);
-    if (entry == NULL) {
+    if (entry == nullptr) {
         return;
     }
-    assert(entry->requests != NULL && entry->submission.rc == 0);
+    assert(entry->requests != nullptr && entry->submission.rc == 0);
     is_ours = entry->submission.index == index &&
               entry->submission.term == term &&
-              (results != NULL || entry->n_ops == 0);
+              (results != nullptr || entry->n_ops == 0);
     if (is_ours) {
         end_with_results(entry->requests, results);
     } else { /* another leader's entry took its place */
@@ -171,13 +171,13 @@ static void submission_done(struct raft_submission *submission)
 {
     struct entry *entry = CONTAINER_OF(submission, struct entry, submission);
     struct shard *shard = entry->shard;
-    struct shard_request *refused = NULL;
+    struct shard_request *refused = nullptr;
     bool is_over;
 
     (void)pthread_mutex_lock(&shard->lock);
     assert(!entry->is_placed);
     entry->is_placed = submission->rc == 0;
-    is_over = entry->requests == NULL;
+    is_over = entry->requests == nullptr;
     if (!is_over && submission->rc != 0) {
         struct entry **place = &shard->in_flight;
 
@@ -190,14 +190,14 @@ static void submission_done(struct raft_submission *submission)
         is_over = true;
     }
     (void)pthread_mutex_unlock(&shard->lock);
-    if (refused != NULL) {
+    if (refused != nullptr) {
         shard_end_requests(refused, submission->rc == -ENOENT ? -EREMCHG
                                                               : submission->rc);
     }
     if (is_over) {
         entry_free(entry);
     }
-    if (refused != NULL) {
+    if (refused != nullptr) {
         shard_propose(shard);
     }
 }
@@ -211,7 +211,8 @@ static size_t measure_locked(const struct shard *shard,
 
     *ret_n_ops = 0;
     *ret_size = 0;
-    for (const struct shard_request *r = shard->queue; r != NULL; r = r->next) {
+    for (const struct shard_request *r = shard->queue; r != nullptr;
+         r = r->next) {
         if (n_requests > 0 && ((shard->is_paused && !r->is_finish) ||
                                *ret_n_ops + r->n_ops > SHARD_OPS_MAX ||
                                *ret_size + r->data->size > RAFT_DATA_MAX)) {
@@ -235,10 +236,10 @@ static struct entry *entry_new_locked(struct shard *shard)
     struct buf *data = buf_new(size);
 
     assert(n > 0 && n_ops <= SHARD_OPS_MAX && size <= RAFT_DATA_MAX);
-    if (entry == NULL || data == NULL) {
+    if (entry == nullptr || data == nullptr) {
         free(entry);
         buf_unref(data);
-        return NULL;
+        return nullptr;
     }
     entry->shard = shard;
     entry->requests = shard->queue;
@@ -257,8 +258,8 @@ static struct entry *entry_new_locked(struct shard *shard)
     }
     assert(size == data->size);
     shard->queue = last->next;
-    last->next = NULL;
-    if (shard->queue == NULL) {
+    last->next = nullptr;
+    if (shard->queue == nullptr) {
         shard->queue_end = &shard->queue;
     }
     return entry;
@@ -268,8 +269,8 @@ static void append_in_flight_locked(struct shard *shard, struct entry *entry)
 {
     struct entry **place = &shard->in_flight;
 
-    assert(shard->n_in_flight < SHARD_IN_FLIGHT && entry->requests != NULL);
-    while (*place != NULL) {
+    assert(shard->n_in_flight < SHARD_IN_FLIGHT && entry->requests != nullptr);
+    while (*place != nullptr) {
         place = &(*place)->next;
     }
     *place = entry;
@@ -280,16 +281,16 @@ static void append_in_flight_locked(struct shard *shard, struct entry *entry)
  * the node only queues them. */
 static void propose(struct shard *shard, bool passes_finishes)
 {
-    struct shard_request *failed = NULL;
+    struct shard_request *failed = nullptr;
 
     (void)pthread_mutex_lock(&shard->lock);
     while (
-        shard->queue != NULL &&
+        shard->queue != nullptr &&
         (!shard->is_paused || (passes_finishes && shard->queue->is_finish)) &&
         shard->n_in_flight < SHARD_IN_FLIGHT) {
         struct entry *entry = entry_new_locked(shard);
 
-        if (entry == NULL) {
+        if (entry == nullptr) {
             failed = take_queue_locked(shard);
             break;
         }
@@ -308,11 +309,11 @@ void shard_propose(struct shard *shard)
 /* Different requests are concurrent, so they may be reordered. */
 void shard_pass_finishes(struct shard *shard)
 {
-    struct shard_request *others = NULL;
+    struct shard_request *others = nullptr;
     struct shard_request **others_end = &others;
 
     (void)pthread_mutex_lock(&shard->lock);
-    for (struct shard_request *r = take_queue_locked(shard); r != NULL;
+    for (struct shard_request *r = take_queue_locked(shard); r != nullptr;
          r = r->next) {
         struct shard_request ***end =
             r->is_finish ? &shard->queue_end : &others_end;
@@ -320,9 +321,9 @@ void shard_pass_finishes(struct shard *shard)
         **end = r;
         *end = &r->next;
     }
-    *others_end = NULL;
+    *others_end = nullptr;
     *shard->queue_end = others;
-    if (others != NULL) {
+    if (others != nullptr) {
         shard->queue_end = others_end;
     }
     (void)pthread_mutex_unlock(&shard->lock);
@@ -366,7 +367,7 @@ static int pack(struct shard_request *request)
         return -EINVAL;
     }
     request->data = buf_new(size);
-    if (request->data == NULL) {
+    if (request->data == nullptr) {
         return -ENOMEM;
     }
     (void)gabion__batch__pack(&batch, request->data->data);
@@ -382,8 +383,8 @@ static bool enqueue(struct shard *shard,
     bool may_propose;
     int rc;
 
-    request->next = NULL;
-    request->results = NULL;
+    request->next = nullptr;
+    request->results = nullptr;
     request->is_finish = request->n_ops == 1 && request->ops[0]->body_case ==
                                                     GABION__OP__BODY_TXN_FINISH;
     rc = pack(request);
@@ -395,7 +396,7 @@ static bool enqueue(struct shard *shard,
                     (follows_pause && shard->term != shard->pause_term))) {
         rc = -EREMCHG;
     }
-    if (rc == 0 && follows_pause && shard->queue != NULL) {
+    if (rc == 0 && follows_pause && shard->queue != nullptr) {
         request->next = shard->queue;
         shard->queue = request;
     } else if (rc == 0) {

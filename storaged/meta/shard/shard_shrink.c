@@ -40,7 +40,7 @@
 
 static uint64_t log_room(const struct shard *shard)
 {
-    return shard->config.log_room != NULL
+    return shard->config.log_room != nullptr
                ? shard->config.log_room(shard->config.context)
                : UINT64_MAX;
 }

@@ -19,8 +19,8 @@
 int shard_store_open(struct shard *shard, struct errmsg *msg)
 {
     const struct shard_config *config = &shard->config;
-    struct meta_db *db = NULL;
-    struct reader_pool *readers = NULL;
+    struct meta_db *db = nullptr;
+    struct reader_pool *readers = nullptr;
     int rc = meta_db_open(config->path, config->cluster, &config->id, &db, msg);
 
     if (rc == -ENOENT) {
@@ -34,7 +34,7 @@ int shard_store_open(struct shard *shard, struct errmsg *msg)
     if (rc == 0) {
         rc = reader_pool_new(db, &readers);
     }
-    if (rc == 0 && config->host->copies != NULL) {
+    if (rc == 0 && config->host->copies != nullptr) {
         rc = copy_source_add(config->host->copies, config->id.shard, db);
     }
     if (rc != 0) {
@@ -47,7 +47,7 @@ int shard_store_open(struct shard *shard, struct errmsg *msg)
     shard->shrink.is_done = false;
     (void)pthread_mutex_unlock(&shard->lock);
     (void)pthread_mutex_lock(&shard->store_lock);
-    assert(shard->db == NULL);
+    assert(shard->db == nullptr);
     shard->db = db;
     shard->readers = readers;
     shard->is_wanted = false;
@@ -68,13 +68,13 @@ int shard_store_close(struct shard *shard)
     }
     readers = shard->readers;
     db = shard->db;
-    shard->readers = NULL;
-    shard->db = NULL;
+    shard->readers = nullptr;
+    shard->db = nullptr;
     (void)pthread_mutex_unlock(&shard->store_lock);
-    if (db != NULL && shard->config.host->copies != NULL) {
+    if (db != nullptr && shard->config.host->copies != nullptr) {
         copy_source_remove(shard->config.host->copies, shard->config.id.shard);
     }
-    rc = db != NULL ? meta_db_flush(db) : 0;
+    rc = db != nullptr ? meta_db_flush(db) : 0;
     reader_pool_free(readers);
     meta_db_close(db);
     return rc;
@@ -84,10 +84,10 @@ int shard_store_close(struct shard *shard)
 
 struct meta_db *shard_hold(struct shard *shard)
 {
-    struct meta_db *db = NULL;
+    struct meta_db *db = nullptr;
 
     LOCK_GUARD(&shard->store_lock);
-    if (shard->db != NULL && !shard->is_wanted) {
+    if (shard->db != nullptr && !shard->is_wanted) {
         db = shard->db;
         shard->n_holders++;
     }
@@ -114,7 +114,7 @@ int shard_reader_take(struct shard *shard, struct meta_reader **ret_reader)
     struct meta_db *db = shard_hold(shard);
     int rc;
 
-    if (db == NULL) {
+    if (db == nullptr) {
         return -EREMCHG;
     }
     rc = meta_db_flush(db);
@@ -131,7 +131,7 @@ void shard_reader_release(struct shard *shard, struct meta_reader *reader)
 {
     struct meta_lease_conflict leased = meta_reader_take_conflict(reader);
 
-    if (leased.ino != 0 && shard->config.leased != NULL) {
+    if (leased.ino != 0 && shard->config.leased != nullptr) {
         shard->config.leased(shard->config.context, &leased);
     }
     reader_pool_release(shard->readers, reader);
@@ -254,7 +254,7 @@ void shard_checkpoint(struct pool_task *task)
     uint64_t durable;
     int rc;
 
-    if (db == NULL) {
+    if (db == nullptr) {
         return;
     }
     rc = checkpoint_and_sync(shard, db, &durable);
@@ -300,7 +300,7 @@ static int make_durable(struct shard *shard)
     struct meta_db *db = shard_hold(shard);
     int rc;
 
-    if (db == NULL) { /* the restarted replica requests it again */
+    if (db == nullptr) { /* the restarted replica requests it again */
         return -ECANCELED;
     }
     rc = meta_db_sync(db);
@@ -320,7 +320,7 @@ static int replace(struct shard *shard,
     if (rc != 0 || has_applied(shard, index)) {
         meta_create_remove(copy);
     } else {
-        rc = meta_replace(shard->config.path, copy, NULL, msg);
+        rc = meta_replace(shard->config.path, copy, nullptr, msg);
     }
     if (rc == 0) {
         rc = shard_store_open(shard, msg);

@@ -33,7 +33,7 @@ static int prepare(struct reading *reading,
                    sqlite3_stmt **ret_statement)
 {
     sqlite3 *handle = reading->tables.sql->handle;
-    int code = sqlite3_prepare_v2(handle, text, -1, ret_statement, NULL);
+    int code = sqlite3_prepare_v2(handle, text, -1, ret_statement, nullptr);
 
     return code == SQLITE_OK ? 0 : meta_sql_fail(handle, code);
 }
@@ -57,7 +57,7 @@ static int add_columns(struct reading *reading,
                        size_t n)
 {
     Gabion__SlotChunk *chunk = reading->chunk;
-    Gabion__SlotRow *row = NULL;
+    Gabion__SlotRow *row = nullptr;
     int rc = ARRAY_GROW(&chunk->row, chunk->n_row) == 0
                  ? slot_row_read(result, first, n, &row)
                  : -ENOMEM;
@@ -98,8 +98,8 @@ static int pass_row(struct reading *reading, sqlite3_stmt *result)
 {
     Gabion__SlotCursor *next = reading->chunk->next;
 
-    gabion__slot_row__free_unpacked(next->after, NULL);
-    next->after = NULL;
+    gabion__slot_row__free_unpacked(next->after, nullptr);
+    next->after = nullptr;
     return slot_row_read(result, 0, slot_table_key_size(reading->table),
                          &next->after);
 }
@@ -118,7 +118,7 @@ static int scan_slot(struct reading *reading,
                      const Gabion__SlotRow *after)
 {
     uint64_t last = ino_make(slot + 1, 0) - 1;
-    sqlite3_stmt *rows = NULL;
+    sqlite3_stmt *rows = nullptr;
     int rc =
         slot_tables_get(&reading->tables, reading->table, SLOT_SCAN, &rows);
 
@@ -126,7 +126,7 @@ static int scan_slot(struct reading *reading,
         return rc == -EAGAIN ? 0 : rc;
     }
     meta_sql_bind(rows, SQL_VALUES(ino_make(slot, 0), -1, -1, last));
-    if (after != NULL) {
+    if (after != nullptr) {
         slot_row_bind(rows, after, slot_table_key_size(reading->table));
     }
     SQL_FOR_ROWS (rows, &rc) {
@@ -146,8 +146,9 @@ static int scan(struct reading *reading,
                 const Gabion__SlotRow *after)
 {
     Gabion__SlotCursor *next = reading->chunk->next;
-    unsigned slot =
-        after != NULL ? ino_slot((uint64_t)after->integer[SLOT_COLUMN_INO]) : 0;
+    unsigned slot = after != nullptr
+                        ? ino_slot((uint64_t)after->integer[SLOT_COLUMN_INO])
+                        : 0;
     int rc = 0;
 
     reading->chunk->backlog = SLOT_BACKLOG_UNKNOWN;
@@ -160,7 +161,7 @@ static int scan(struct reading *reading,
             reading->table++;
             slot = 0;
         }
-        after = NULL;
+        after = nullptr;
     }
     next->table = reading->table < SLOT_TABLES
                       ? slot_table_to_cursor(reading->table)
@@ -175,7 +176,7 @@ static int add_change(struct reading *reading, sqlite3_stmt *change)
 {
     int64_t number = sqlite3_column_int64(change, 0);
     enum slot_table table = (enum slot_table)sqlite3_column_int(change, 1);
-    sqlite3_stmt *rows = NULL;
+    sqlite3_stmt *rows = nullptr;
     int rc = table < SLOT_TABLES
                  ? slot_tables_get(&reading->tables, table, SLOT_GET, &rows)
                  : -EBADMSG;
@@ -198,7 +199,7 @@ static int add_change(struct reading *reading, sqlite3_stmt *change)
 static int add_changes(struct reading *reading)
 {
     Gabion__SlotCursor *next = reading->chunk->next;
-    sqlite3_stmt *changes = NULL;
+    sqlite3_stmt *changes = nullptr;
     int64_t last = 0;
     bool has_third = false;
     int rc = slot_tables_log_has_third(reading->tables.sql, &has_third);
@@ -239,13 +240,13 @@ static int add_object(Gabion__SlotChunk *chunk,
     Gabion__ObjectInfo *info = malloc(sizeof *info);
     int rc;
 
-    if (info == NULL) {
+    if (info == nullptr) {
         return -ENOMEM;
     }
     gabion__object_info__init(info);
     chunk->object[chunk->n_object++] = info;
     info->id.data = malloc(OBJECT_ID_SIZE);
-    if (info->id.data == NULL) {
+    if (info->id.data == nullptr) {
         return -ENOMEM;
     }
     info->id.len = OBJECT_ID_SIZE;
@@ -268,7 +269,7 @@ static int add_objects(struct reading *reading)
 {
     Gabion__SlotChunk *chunk = reading->chunk;
     size_t n = reading->objects.n;
-    sqlite3_stmt *row = NULL;
+    sqlite3_stmt *row = nullptr;
     int rc;
 
     if (n == 0) {
@@ -276,7 +277,7 @@ static int add_objects(struct reading *reading)
     }
     chunk->object = calloc(n, sizeof(Gabion__ObjectInfo *));
     chunk->loan = calloc(n, sizeof *chunk->loan);
-    if (chunk->object == NULL || chunk->loan == NULL) {
+    if (chunk->object == nullptr || chunk->loan == nullptr) {
         return -ENOMEM;
     }
     chunk->n_loan = n;
@@ -298,7 +299,7 @@ static int fill(struct reading *reading,
     Gabion__SlotCursor *next = malloc(sizeof *next);
     int rc;
 
-    if (next == NULL) {
+    if (next == nullptr) {
         return -ENOMEM;
     }
     gabion__slot_cursor__init(next);
@@ -322,7 +323,7 @@ int slot_export_read(struct meta_sql *sql,
                                .chunk = malloc(sizeof *reading.chunk) };
     int rc;
 
-    if (reading.chunk == NULL) {
+    if (reading.chunk == nullptr) {
         return -ENOMEM;
     }
     gabion__slot_chunk__init(reading.chunk);
@@ -330,7 +331,7 @@ int slot_export_read(struct meta_sql *sql,
     slot_tables_close(&reading.tables);
     meta_object_tally_close(&reading.objects);
     if (rc != 0) {
-        gabion__slot_chunk__free_unpacked(reading.chunk, NULL);
+        gabion__slot_chunk__free_unpacked(reading.chunk, nullptr);
         return rc;
     }
     *ret_chunk = reading.chunk;

@@ -62,7 +62,7 @@ static int delete_rows(struct meta_db *db,
                        struct slot_tables *tables,
                        const Gabion__SlotRow *row)
 {
-    sqlite3_stmt *deleted = NULL;
+    sqlite3_stmt *deleted = nullptr;
     int rc = slot_tables_get(tables, row->table, SLOT_DELETE, &deleted);
 
     if (rc == 0) {
@@ -128,7 +128,7 @@ static int insert_row(struct meta_db *db,
                       struct slot_tables *tables,
                       const Gabion__SlotRow *row)
 {
-    sqlite3_stmt *insert = NULL;
+    sqlite3_stmt *insert = nullptr;
     int rc = check_live(db, row);
 
     if (rc == 0) {
@@ -204,7 +204,7 @@ static int check_row(struct slot_tables *tables,
                      const Gabion__SlotRow *row)
 {
     size_t n = strlen(row->types);
-    sqlite3_stmt *statement = NULL;
+    sqlite3_stmt *statement = nullptr;
     size_t n_wanted;
     int rc;
 
@@ -282,7 +282,7 @@ int slot_rows_purge(struct meta_db *db,
 {
     const Gabion__SlotCursor start = GABION__SLOT_CURSOR__INIT;
     struct slot_tables tables = { .sql = &db->writer };
-    Gabion__SlotChunk *chunk = NULL;
+    Gabion__SlotChunk *chunk = nullptr;
     int rc = slot_export_read(&db->writer, slots, &start, rows_max, &chunk);
 
     if (rc != 0) {
@@ -292,7 +292,7 @@ int slot_rows_purge(struct meta_db *db,
         rc = delete_rows(db, &tables, chunk->row[i]);
     }
     *ret_is_done = chunk->next->table == SLOT_CURSOR_END;
-    gabion__slot_chunk__free_unpacked(chunk, NULL);
+    gabion__slot_chunk__free_unpacked(chunk, nullptr);
     slot_tables_close(&tables);
     meta_inode_cache_clear(db);
     return rc;
@@ -315,7 +315,7 @@ int slot_rows_announce_staged(struct meta_db *db)
         " (SELECT i.orphan FROM inode AS i WHERE i.ino = -number)"
         " WHERE number < 0",
         (long long)db->counters.next_orphan);
-    int rc = text != NULL ? meta_sql_exec(&db->writer, text) : -ENOMEM;
+    int rc = text != nullptr ? meta_sql_exec(&db->writer, text) : -ENOMEM;
 
     if (rc == 0) {
         db->counters.next_orphan +=

@@ -14,28 +14,31 @@ static const struct table {
     const char *leading; /* the key, and what enum slot_column refers to */
     const char *third;   /* of the key, or NULL; never updated */
 } all_tables[SLOT_TABLES] = {
-    [SLOT_TABLE_INODE] = { "inode", "ino", NULL, "ino,orphan", NULL },
-    [SLOT_TABLE_DENTRY] = { "dentry", "parent", "name", "parent,name", NULL },
+    [SLOT_TABLE_INODE] = { "inode", "ino", nullptr, "ino,orphan", nullptr },
+    [SLOT_TABLE_DENTRY] = { "dentry", "parent", "name", "parent,name",
+                            nullptr },
     [SLOT_TABLE_EXTENT] = { "extent", "ino", "offset",
-                            "ino,offset,length,session,serial", NULL },
+                            "ino,offset,length,session,serial", nullptr },
     [SLOT_TABLE_INLINE_DATA] = { "inline_data", "ino", "offset", "ino,offset",
-                                 NULL },
-    [SLOT_TABLE_CUT] = { "cut", "ino", "end", "ino,end", NULL },
-    [SLOT_TABLE_SYMLINK] = { "symlink", "ino", NULL, "ino", NULL },
-    [SLOT_TABLE_XATTR] = { "xattr", "ino", "name", "ino,name", NULL },
+                                 nullptr },
+    [SLOT_TABLE_CUT] = { "cut", "ino", "end", "ino,end", nullptr },
+    [SLOT_TABLE_SYMLINK] = { "symlink", "ino", nullptr, "ino", nullptr },
+    [SLOT_TABLE_XATTR] = { "xattr", "ino", "name", "ino,name", nullptr },
     [SLOT_TABLE_XATTR_VALUE] = { "xattr_value", "ino", "name", "ino,name",
-                                 NULL },
-    [SLOT_TABLE_INODE_EXTRA] = { "inode_extra", "ino", NULL, "ino", NULL },
-    [SLOT_TABLE_REWRITE] = { "rewrite", "ino", NULL, "ino,mark", NULL },
+                                 nullptr },
+    [SLOT_TABLE_INODE_EXTRA] = { "inode_extra", "ino", nullptr, "ino",
+                                 nullptr },
+    [SLOT_TABLE_REWRITE] = { "rewrite", "ino", nullptr, "ino,mark", nullptr },
     [SLOT_TABLE_REWRITE_REGION] = { "rewrite_region", "ino", "number",
-                                    "ino,number", NULL },
-    [SLOT_TABLE_FILE_LOCK] = { "file_lock", "ino", NULL, "ino", NULL },
-    [SLOT_TABLE_RETENTION] = { "retention", "ino", NULL, "ino", NULL },
-    [SLOT_TABLE_TRASH] = { "trash", "ino", "key", "ino,key", NULL },
-    [SLOT_TABLE_TRASH_RULE] = { "trash_rule", "ino", NULL, "ino", NULL },
+                                    "ino,number", nullptr },
+    [SLOT_TABLE_FILE_LOCK] = { "file_lock", "ino", nullptr, "ino", nullptr },
+    [SLOT_TABLE_RETENTION] = { "retention", "ino", nullptr, "ino", nullptr },
+    [SLOT_TABLE_TRASH] = { "trash", "ino", "key", "ino,key", nullptr },
+    [SLOT_TABLE_TRASH_RULE] = { "trash_rule", "ino", nullptr, "ino", nullptr },
     [SLOT_TABLE_TRASH_MOVE] = { "trash_move", "ino", "number", "ino,number",
-                                NULL },
-    [SLOT_TABLE_OLD_INODE] = { "old_inode", "ino", "died", "ino,died", NULL },
+                                nullptr },
+    [SLOT_TABLE_OLD_INODE] = { "old_inode", "ino", "died", "ino,died",
+                               nullptr },
     [SLOT_TABLE_OLD_DENTRY] = { "old_dentry", "parent", "name",
                                 "parent,name,died", "died" },
     [SLOT_TABLE_OLD_EXTENT] = { "old_extent", "ino", "offset",
@@ -43,14 +46,14 @@ static const struct table {
                                 "died" },
     [SLOT_TABLE_OLD_CUT] = { "old_cut", "ino", "end", "ino,end,died", "died" },
     [SLOT_TABLE_OLD_SYMLINK] = { "old_symlink", "ino", "died", "ino,died",
-                                 NULL },
+                                 nullptr },
     [SLOT_TABLE_OLD_XATTR] = { "old_xattr", "ino", "name", "ino,name,died",
                                "died" },
     [SLOT_TABLE_OLD_LINK] = { "old_link", "ino", "entry", "ino,entry,died",
                               "died" },
     [SLOT_TABLE_OLD_INODE_EXTRA] = { "old_inode_extra", "ino", "died",
-                                     "ino,died", NULL },
-    [SLOT_TABLE_LINK] = { "link", "ino", "entry", "ino,entry", NULL },
+                                     "ino,died", nullptr },
+    [SLOT_TABLE_LINK] = { "link", "ino", "entry", "ino,entry", nullptr },
     [SLOT_TABLE_USAGE] = { "usage", "base", "directory", "base,directory,owner",
                            "owner" },
     [SLOT_TABLE_USAGE_IN] = { "usage_in", "directory", "owner",
@@ -67,10 +70,10 @@ int slot_table_extent_shift(enum slot_table table)
 
 size_t slot_table_key_size(enum slot_table table)
 {
-    if (all_tables[table].third != NULL) {
+    if (all_tables[table].third != nullptr) {
         return 3;
     }
-    return all_tables[table].key != NULL ? 2 : 1;
+    return all_tables[table].key != nullptr ? 2 : 1;
 }
 
 uint32_t slot_table_to_cursor(uint32_t table)
@@ -94,10 +97,10 @@ static int prepare(struct meta_sql *sql,
     char *string = sqlite3_str_finish(text);
     int code;
 
-    if (string == NULL) {
+    if (string == nullptr) {
         return -ENOMEM;
     }
-    code = sqlite3_prepare_v2(sql->handle, string, -1, ret_statement, NULL);
+    code = sqlite3_prepare_v2(sql->handle, string, -1, ret_statement, nullptr);
     sqlite3_free(string);
     return code == SQLITE_OK ? 0 : meta_sql_fail(sql->handle, code);
 }
@@ -108,9 +111,9 @@ static int execute(struct meta_sql *sql, sqlite3_str *text, int64_t *ret_value)
     char *string = sqlite3_str_finish(text);
     int rc = -ENOMEM;
 
-    if (string != NULL) {
-        rc = ret_value != NULL ? meta_sql_integer(sql, string, ret_value)
-                               : meta_sql_exec(sql, string);
+    if (string != nullptr) {
+        rc = ret_value != nullptr ? meta_sql_integer(sql, string, ret_value)
+                                  : meta_sql_exec(sql, string);
     }
     sqlite3_free(string);
     return rc;
@@ -123,8 +126,8 @@ static int append_columns(struct meta_sql *sql,
                           sqlite3_str *text,
                           size_t *ret_n)
 {
-    sqlite3_str *query = sqlite3_str_new(NULL);
-    sqlite3_stmt *names = NULL;
+    sqlite3_str *query = sqlite3_str_new(nullptr);
+    sqlite3_stmt *names = nullptr;
     int rc;
 
     sqlite3_str_appendf(query,
@@ -149,10 +152,10 @@ static void append_match(const struct table *table, sqlite3_str *text)
 {
     sqlite3_str_appendf(text, " FROM %s WHERE %s = ?1", table->name,
                         table->ino);
-    if (table->key != NULL) {
+    if (table->key != nullptr) {
         sqlite3_str_appendf(text, " AND %s = ?2", table->key);
     }
-    if (table->third != NULL) {
+    if (table->third != nullptr) {
         sqlite3_str_appendf(text, " AND %s = ?3", table->third);
     }
 }
@@ -161,11 +164,11 @@ static void append_range(const struct table *table, sqlite3_str *text)
 {
     sqlite3_str_appendf(text, " FROM %s WHERE %s <= ?4 AND ", table->name,
                         table->ino);
-    if (table->third != NULL) {
+    if (table->third != nullptr) {
         sqlite3_str_appendf(text,
                             "(%s, %s, %s) > (?1, ?2, ?3) ORDER BY 1, 2, 3",
                             table->ino, table->key, table->third);
-    } else if (table->key != NULL) {
+    } else if (table->key != nullptr) {
         sqlite3_str_appendf(text, "(%s, %s) > (?1, ?2) ORDER BY 1, 2",
                             table->ino, table->key);
     } else {
@@ -205,7 +208,7 @@ static int append_statement(struct meta_sql *sql,
 /* Errors: -EAGAIN the database does not have the table yet */
 static int check_exists(struct meta_sql *sql, enum slot_table table)
 {
-    sqlite3_str *text = sqlite3_str_new(NULL);
+    sqlite3_str *text = sqlite3_str_new(nullptr);
     int64_t n = 0;
     int rc;
 
@@ -224,8 +227,8 @@ int slot_tables_get(struct slot_tables *tables,
     sqlite3_stmt **statement = &tables->statements[table][which];
     int rc = 0;
 
-    if (*statement == NULL) {
-        sqlite3_str *text = sqlite3_str_new(NULL);
+    if (*statement == nullptr) {
+        sqlite3_str *text = sqlite3_str_new(nullptr);
 
         rc = check_exists(tables->sql, table);
         if (rc == 0) {
@@ -246,7 +249,7 @@ void slot_tables_close(struct slot_tables *tables)
     for (size_t i = 0; i < SLOT_TABLES; i++) {
         for (size_t j = 0; j < SLOT_STATEMENTS; j++) {
             (void)sqlite3_finalize(tables->statements[i][j]);
-            tables->statements[i][j] = NULL;
+            tables->statements[i][j] = nullptr;
         }
     }
 }
@@ -293,7 +296,7 @@ static int add_column(sqlite3_stmt *statement,
         *ret_type = 'b';
         blob->len = (size_t)sqlite3_column_bytes(statement, column);
         blob->data = malloc(blob->len + 1);
-        if (blob->data == NULL) {
+        if (blob->data == nullptr) {
             return -ENOMEM;
         }
         if (blob->len > 0) {
@@ -313,21 +316,22 @@ int slot_row_read(sqlite3_stmt *statement,
     Gabion__SlotRow *row = malloc(sizeof *row);
     int rc = 0;
 
-    if (row == NULL) {
+    if (row == nullptr) {
         return -ENOMEM;
     }
     gabion__slot_row__init(row);
     row->types = calloc(n + 1, 1);
     row->integer = calloc(n, sizeof *row->integer);
     row->blob = calloc(n, sizeof *row->blob);
-    if (row->types == NULL || row->integer == NULL || row->blob == NULL) {
+    if (row->types == nullptr || row->integer == nullptr ||
+        row->blob == nullptr) {
         rc = -ENOMEM;
     }
     for (size_t i = 0; rc == 0 && i < n; i++) {
         rc = add_column(statement, first + (int)i, row, &row->types[i]);
     }
     if (rc != 0) {
-        gabion__slot_row__free_unpacked(row, NULL);
+        gabion__slot_row__free_unpacked(row, nullptr);
         return rc;
     }
     *ret_row = row;
@@ -367,7 +371,7 @@ static void append_trigger(sqlite3_str *text,
                            const struct slot_set *slots)
 {
     const struct table *table = &all_tables[table_index];
-    const char *key = table->key != NULL ? table->key : table->ino;
+    const char *key = table->key != nullptr ? table->key : table->ino;
     const char *event = triggers[trigger_index].event;
     const char *row = triggers[trigger_index].row;
 
@@ -384,9 +388,9 @@ static void append_trigger(sqlite3_str *text,
     sqlite3_str_appendf(text,
                         " BEGIN INSERT INTO slot_change(tbl, ino, key%s)"
                         " VALUES (%u, %s.%s, %s.%s",
-                        table->third != NULL ? ", third" : "", table_index, row,
-                        table->ino, row, key);
-    if (table->third != NULL) {
+                        table->third != nullptr ? ", third" : "", table_index,
+                        row, table->ino, row, key);
+    if (table->third != nullptr) {
         sqlite3_str_appendf(text, ", %s.%s", row, table->third);
     }
     sqlite3_str_appendall(text, "); END;");
@@ -407,7 +411,7 @@ int slot_tables_log_has_third(struct meta_sql *sql, bool *ret_has)
 
 int slot_tables_log_changes(struct meta_sql *sql, const struct slot_set *slots)
 {
-    sqlite3_str *text = sqlite3_str_new(NULL);
+    sqlite3_str *text = sqlite3_str_new(nullptr);
     bool has_third = false;
     int log_rc = slot_tables_log_has_third(sql, &has_third);
 
@@ -420,7 +424,7 @@ int slot_tables_log_changes(struct meta_sql *sql, const struct slot_set *slots)
             sqlite3_free(sqlite3_str_finish(text));
             return rc;
         }
-        if (rc == 0 && all_tables[i].third != NULL && !has_third) {
+        if (rc == 0 && all_tables[i].third != nullptr && !has_third) {
             sqlite3_str_appendall(text, "ALTER TABLE slot_change ADD third;");
             has_third = true;
         }
@@ -428,12 +432,12 @@ int slot_tables_log_changes(struct meta_sql *sql, const struct slot_set *slots)
             append_trigger(text, i, j, slots);
         }
     }
-    return execute(sql, text, NULL);
+    return execute(sql, text, nullptr);
 }
 
 int slot_tables_drop_log(struct meta_sql *sql)
 {
-    sqlite3_str *text = sqlite3_str_new(NULL);
+    sqlite3_str *text = sqlite3_str_new(nullptr);
 
     for (unsigned i = 0; i < SLOT_TABLES; i++) {
         for (unsigned j = 0; j < N_TRIGGERS; j++) {
@@ -442,7 +446,7 @@ int slot_tables_drop_log(struct meta_sql *sql)
         }
     }
     sqlite3_str_appendall(text, "DROP TABLE slot_change;");
-    return execute(sql, text, NULL);
+    return execute(sql, text, nullptr);
 }
 
 int slot_tables_run(struct meta_sql *sql,
@@ -451,7 +455,7 @@ int slot_tables_run(struct meta_sql *sql,
                     const char *after,
                     int64_t *ret_value)
 {
-    sqlite3_str *text = sqlite3_str_new(NULL);
+    sqlite3_str *text = sqlite3_str_new(nullptr);
 
     sqlite3_str_appendf(text, "%s ino", before);
     append_is_in(text, slots);

@@ -35,12 +35,12 @@ static int report(struct catalog *catalog,
     const Gabion__BackupJob *old = backup_job_find(catalog->list, job.key);
 
     job.added_ms = 0;
-    if (old != NULL) {
+    if (old != nullptr) {
         job.added_ms = old->added_ms;
-        job.source = job.stored != NULL ? job.source : old->source;
-        job.stored = job.stored != NULL ? job.stored : old->stored;
-        job.verified = job.verified != NULL ? job.verified : old->verified;
-    } else if (job.stored == NULL || job.verified == NULL) {
+        job.source = job.stored != nullptr ? job.source : old->source;
+        job.stored = job.stored != nullptr ? job.stored : old->stored;
+        job.verified = job.verified != nullptr ? job.verified : old->verified;
+    } else if (job.stored == nullptr || job.verified == nullptr) {
         errmsg_set(msg, "the location has been forgotten");
         return -ENOENT;
     } else if (!has_room(catalog->list, &job)) {
@@ -59,7 +59,7 @@ static bool has_key_of_other(const Gabion__ListSnapshotsReply *list,
 {
     const Gabion__BackupJob *old = backup_job_find(list, job->key);
 
-    return old != NULL && backup_job_is_of_client(job) &&
+    return old != nullptr && backup_job_is_of_client(job) &&
            !backup_job_is_of_client(old);
 }
 
@@ -69,7 +69,7 @@ int backup_jobs_change(struct catalog *catalog,
 {
     const Gabion__BackupJob *job = request->backup;
 
-    if (job == NULL || job->key == 0 || job->key > INT64_MAX ||
+    if (job == nullptr || job->key == 0 || job->key > INT64_MAX ||
         gabion__backup_job__get_packed_size(job) > (backup_job_is_of_client(job)
                                                         ? CLIENT_JOB_SIZE_MAX
                                                         : JOB_SIZE_MAX) ||

@@ -28,14 +28,14 @@ static int read_rows(struct meta_reader *reader,
                      void *reply)
 {
     const Gabion__ListSnapshotsRequest *page = request;
-    int rc = page == NULL || (page->lists_schedules && page->after == 0)
+    int rc = page == nullptr || (page->lists_schedules && page->after == 0)
                  ? catalog_table_read_backups(&reader->sql, reply)
                  : 0;
 
     if (rc != 0) {
         return rc;
     }
-    if (page != NULL) {
+    if (page != nullptr) {
         return catalog_table_read(&reader->sql, page->lists_schedules,
                                   page->after, PAGE_ROWS, reply);
     }
@@ -53,14 +53,14 @@ static int read_list(struct shard *shard,
     struct meta_reader *reader;
     int rc;
 
-    if (list == NULL) {
+    if (list == nullptr) {
         return -ENOMEM;
     }
     gabion__list_snapshots_reply__init(list);
     rc = shard_reader_take(shard, &reader);
     if (rc == 0) {
         rc = reader->db->id.shard == 0
-                 ? meta_reader_run(reader, read_rows, NULL, page, list)
+                 ? meta_reader_run(reader, read_rows, nullptr, page, list)
                  : 0;
         shard_reader_release(shard, reader);
     }
@@ -75,8 +75,8 @@ static int read_list(struct shard *shard,
 static bool is_current(const struct catalog *catalog)
 {
     const Gabion__ListSnapshotsRequest empty = { .after = INT64_MAX };
-    Gabion__ListSnapshotsReply *page = NULL;
-    bool is_same = catalog->list != NULL &&
+    Gabion__ListSnapshotsReply *page = nullptr;
+    bool is_same = catalog->list != nullptr &&
                    read_list(catalog->shard, &empty, &page) == 0 &&
                    page->version == catalog->list->version;
 
@@ -92,7 +92,7 @@ int catalog_load(struct catalog *catalog)
     if (is_current(catalog)) {
         return 0;
     }
-    rc = read_list(catalog->shard, NULL, &catalog->list);
+    rc = read_list(catalog->shard, nullptr, &catalog->list);
     if (rc == 0) {
         snapshot_list_free(old);
     }
@@ -114,7 +114,7 @@ int catalog_list_backups(struct shard *shard,
 void catalog_close(struct catalog *catalog)
 {
     snapshot_list_free(catalog->list);
-    catalog->list = NULL;
+    catalog->list = nullptr;
 }
 
 Gabion__Snapshot *catalog_find(const struct catalog *catalog, uint64_t id)
@@ -124,7 +124,7 @@ Gabion__Snapshot *catalog_find(const struct catalog *catalog, uint64_t id)
             return catalog->list->snapshot[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 Gabion__SnapshotSchedule *catalog_find_schedule(const struct catalog *catalog,
@@ -135,7 +135,7 @@ Gabion__SnapshotSchedule *catalog_find_schedule(const struct catalog *catalog,
             return catalog->list->schedule[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 void catalog_add_stats(struct meta_reader *reader,
@@ -156,7 +156,7 @@ static int submit(const struct catalog *catalog, Gabion__CatalogRow *row)
     int rc;
 
     op.version = catalog->list->version;
-    op.n_row = row != NULL;
+    op.n_row = row != nullptr;
     op.row = &row;
     rc = shard_run_op(catalog->shard, GABION__OP__BODY_CHANGE_CATALOG, &op);
     return rc == -ESTALE ? -EREMCHG : rc;
@@ -197,10 +197,10 @@ static void replace_entry(Gabion__ListSnapshotsReply *list,
         i--;
     }
     if (i < *n && key_at(list, row->is_schedule, i) == row->key) {
-        protobuf_c_message_free_unpacked(entries[i], NULL);
+        protobuf_c_message_free_unpacked(entries[i], nullptr);
         memmove(&entries[i], &entries[i + 1], (--*n - i) * sizeof entry);
     }
-    if (entry != NULL) {
+    if (entry != nullptr) {
         memmove(&entries[i + 1], &entries[i], ((*n)++ - i) * sizeof entry);
         memcpy(&entries[i], &entry, sizeof entry);
     }
@@ -210,7 +210,7 @@ static void replace_entry(Gabion__ListSnapshotsReply *list,
 static int change_entry(struct catalog *catalog, Gabion__CatalogRow *row)
 {
     Gabion__ListSnapshotsReply *list = catalog->list;
-    ProtobufCMessage *entry = NULL;
+    ProtobufCMessage *entry = nullptr;
     int rc = row->is_schedule ? ARRAY_GROW(&list->schedule, list->n_schedule)
                               : ARRAY_GROW(&list->snapshot, list->n_snapshot);
 
@@ -218,14 +218,14 @@ static int change_entry(struct catalog *catalog, Gabion__CatalogRow *row)
         entry = protobuf_c_message_unpack(
             row->is_schedule ? &gabion__snapshot_schedule__descriptor
                              : &gabion__snapshot__descriptor,
-            NULL, row->value.len, row->value.data);
-        rc = entry != NULL ? 0 : -ENOMEM;
+            nullptr, row->value.len, row->value.data);
+        rc = entry != nullptr ? 0 : -ENOMEM;
     }
     if (rc == 0) {
         rc = submit(catalog, row);
     }
     if (rc != 0) {
-        protobuf_c_message_free_unpacked(entry, NULL);
+        protobuf_c_message_free_unpacked(entry, nullptr);
         return rc;
     }
     replace_entry(list, row, entry);
@@ -247,7 +247,7 @@ static int put(struct catalog *catalog,
     row.key = key;
     row.time_ms = time_ms;
     row.value.data = malloc(protobuf_c_message_get_packed_size(message));
-    if (row.value.data == NULL) {
+    if (row.value.data == nullptr) {
         return -ENOMEM;
     }
     row.value.len = protobuf_c_message_pack(message, row.value.data);
@@ -299,7 +299,7 @@ int catalog_remove_backup(struct catalog *catalog, uint64_t key)
 
 int catalog_fence(struct catalog *catalog)
 {
-    return change(catalog, NULL);
+    return change(catalog, nullptr);
 }
 
 /* ------------------------------------------------------------------ listing */
@@ -396,7 +396,7 @@ static void reply_confined(const struct listing *listing,
         }
     }
     cluster_map_unref(map);
-    rpc_reply(listing->rpc, &reply.base, NULL, 0, 0);
+    rpc_reply(listing->rpc, &reply.base, nullptr, 0, 0);
 }
 
 /* shard_read.ready */
@@ -406,7 +406,7 @@ static void list_ready(struct shard_read *read, int rc)
     const Gabion__ListSnapshotsRequest *request =
         (const Gabion__ListSnapshotsRequest *)rpc_request_message(listing->rpc);
     uint32_t leader = shard_leader_node(listing->shard);
-    Gabion__ListSnapshotsReply *page = NULL;
+    Gabion__ListSnapshotsReply *page = nullptr;
 
     if (rc == 0) {
         rc = read_list(listing->shard, request, &page);
@@ -416,11 +416,11 @@ static void list_ready(struct shard_read *read, int rc)
         page->now_ms = clock_real_ns() / 1000000;
     }
     if (rc != 0) {
-        meta_reply_result(listing->rpc, listing->shard, rc, NULL);
-    } else if (request->confined_to != 0 && listing->view != NULL) {
+        meta_reply_result(listing->rpc, listing->shard, rc, nullptr);
+    } else if (request->confined_to != 0 && listing->view != nullptr) {
         reply_confined(listing, page, request->confined_to);
     } else {
-        rpc_reply(listing->rpc, &page->base, NULL, 0, 0);
+        rpc_reply(listing->rpc, &page->base, nullptr, 0, 0);
     }
     snapshot_list_free(page);
     free(listing);
@@ -432,8 +432,8 @@ void catalog_serve_list(struct shard *shard,
 {
     struct listing *listing = malloc(sizeof *listing);
 
-    if (listing == NULL) {
-        meta_reply_error(rpc, ENOMEM, NULL);
+    if (listing == nullptr) {
+        meta_reply_error(rpc, ENOMEM, nullptr);
         return;
     }
     *listing = (struct listing){

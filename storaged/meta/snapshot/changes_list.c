@@ -127,7 +127,7 @@ static int add_entry(struct page *page,
     Gabion__EntryChange *entry = malloc(sizeof *entry);
     int rc;
 
-    if (entry == NULL) {
+    if (entry == nullptr) {
         return -ENOMEM;
     }
     gabion__entry_change__init(entry);
@@ -146,14 +146,14 @@ static int add_entry(struct page *page,
         (rc = ARRAY_GROW(&reply->entry, reply->n_entry)) == 0) {
         reply->entry[reply->n_entry++] = entry;
     } else {
-        gabion__entry_change__free_unpacked(entry, NULL);
+        gabion__entry_change__free_unpacked(entry, nullptr);
     }
     return rc;
 }
 
 static int add_entries(struct page *page, int64_t parent, int64_t next_cookie)
 {
-    sqlite3_stmt *rows = NULL;
+    sqlite3_stmt *rows = nullptr;
     int rc = meta_sql_query(&page->reader->sql, changed_entries,
                             SQL_VALUES(page->older, page->newer, parent,
                                        page->cursor.cookie, next_cookie),
@@ -172,7 +172,7 @@ static int add_entries(struct page *page, int64_t parent, int64_t next_cookie)
 static int append(Gabion__ChangesReply *reply, Gabion__InodeChange change)
 {
     if (ARRAY_GROW(&reply->inode, reply->n_inode) != 0 ||
-        (reply->inode[reply->n_inode] = malloc(sizeof change)) == NULL) {
+        (reply->inode[reply->n_inode] = malloc(sizeof change)) == nullptr) {
         return -ENOMEM;
     }
     *reply->inode[reply->n_inode++] = change;
@@ -191,13 +191,13 @@ static ProtobufCBinaryData without_notes(struct arena *arena,
         arena_unpack(arena, &gabion__s3__annotation__descriptor, stored, size);
     ProtobufCBinaryData bytes;
 
-    if (annotation != NULL && annotation->file_md5 != NULL) {
-        annotation->file_md5 = NULL;
-        if (annotation->object == NULL) {
+    if (annotation != nullptr && annotation->file_md5 != nullptr) {
+        annotation->file_md5 = nullptr;
+        if (annotation->object == nullptr) {
             gabion__s3__annotation__init(annotation);
         }
-    } else if (annotation != NULL && annotation->bucket != NULL &&
-               annotation->bucket->lifecycle != NULL) {
+    } else if (annotation != nullptr && annotation->bucket != nullptr &&
+               annotation->bucket->lifecycle != nullptr) {
         annotation->bucket->lifecycle->pass_s = 0;
         annotation->bucket->lifecycle->phase = 0;
         annotation->bucket->lifecycle->cursor.len = 0;
@@ -313,7 +313,7 @@ static int examine(struct page *page, int64_t ino)
  * The history then adds the freed files, so each run has the same result. */
 static int add_live_locks(struct page *page)
 {
-    sqlite3_stmt *rows = NULL;
+    sqlite3_stmt *rows = nullptr;
     int rc =
         meta_sql_query(&page->reader->sql,
                        "SELECT ino FROM retention WHERE ino > ?1 ORDER BY ino",
@@ -334,7 +334,7 @@ static int add_inodes(struct page *page)
     int64_t last = page->scope == GABION__CHANGE_SCOPE__SCOPE_ALL_LOCKS
                        ? INT64_MAX
                        : page->newer;
-    sqlite3_stmt *rows = NULL;
+    sqlite3_stmt *rows = nullptr;
     int rc =
         meta_sql_query(&page->reader->sql, history_tables[HISTORY_INODE].scan,
                        SQL_VALUES(MAX((int64_t)cursor->died, page->older + 1),
@@ -390,7 +390,7 @@ static int fill_page(struct meta_reader *reader,
     int rc = 0;
 
     memcpy(&page.slots, request->slots.data, sizeof page.slots);
-    if (request->cursor != NULL) {
+    if (request->cursor != nullptr) {
         page.cursor.died = request->cursor->died;
         page.cursor.row = request->cursor->row;
         page.cursor.cookie = request->cursor->cookie;
@@ -415,7 +415,7 @@ static int fill_page(struct meta_reader *reader,
         return rc;
     }
     page.reply->next = malloc(sizeof page.cursor);
-    if (page.reply->next == NULL) {
+    if (page.reply->next == nullptr) {
         return -ENOMEM;
     }
     *page.reply->next = page.cursor;
@@ -429,7 +429,7 @@ int changes_list(struct meta_reader *reader,
     Gabion__ChangesReply *reply = malloc(sizeof *reply);
     int rc = -EINVAL;
 
-    if (reply == NULL) {
+    if (reply == nullptr) {
         return -ENOMEM;
     }
     gabion__changes_reply__init(reply);
@@ -440,7 +440,7 @@ int changes_list(struct meta_reader *reader,
         request->newer <= INT64_MAX && request->limit > 0 &&
         (unsigned)request->scope <= GABION__CHANGE_SCOPE__SCOPE_SET_ATTRS &&
         request->slots.len == sizeof(struct slot_set)) {
-        rc = meta_reader_run(reader, fill_page, NULL, request, reply);
+        rc = meta_reader_run(reader, fill_page, nullptr, request, reply);
     }
     return meta_reader_finish(rc, &reply->base, &reply->error, ret_reply);
 }

@@ -36,12 +36,12 @@ static int add_location(Gabion__LocateReply *reply,
 {
     Gabion__Location *location = WIRE_ADD(reply, location, location);
 
-    if (location == NULL) {
+    if (location == nullptr) {
         return -ENOMEM;
     }
     location->ino = ino;
     location->parent = parent;
-    return row != NULL ? meta_reader_copy_bytes(&location->name, row, 2) : 0;
+    return row != nullptr ? meta_reader_copy_bytes(&location->name, row, 2) : 0;
 }
 
 static int locate_inode(struct meta_reader *reader,
@@ -51,7 +51,7 @@ static int locate_inode(struct meta_reader *reader,
     int64_t n_left = meta_inode_is_directory(inode)
                          ? inode->ino != META_ROOT_INO
                          : inode->nlink;
-    sqlite3_stmt *rows = NULL;
+    sqlite3_stmt *rows = nullptr;
     int rc = meta_sql_query(&reader->sql, links,
                             SQL_VALUES(reader->snapshot, inode->ino), &rows);
 
@@ -61,7 +61,7 @@ static int locate_inode(struct meta_reader *reader,
     }
     if (rc == 0 && n_left > 0) {
         rc = add_location(reply, inode->ino, n_left == 1 ? inode->parent : 0,
-                          NULL);
+                          nullptr);
     }
     return rc;
 }
@@ -73,7 +73,7 @@ static int search_directory(struct meta_reader *reader,
                             size_t n,
                             Gabion__LocateReply *reply)
 {
-    sqlite3_stmt *rows = NULL;
+    sqlite3_stmt *rows = nullptr;
     int rc = meta_sql_query(
         &reader->sql, entries,
         SQL_VALUES(reader->snapshot, parent, inos[0], inos[n - 1]), &rows);
@@ -83,7 +83,7 @@ static int search_directory(struct meta_reader *reader,
                         reply->n_location < LOCATIONS_MAX + NAMES_MAX) {
         uint64_t ino = meta_sql_u64(rows, 0);
 
-        if (SEARCH(inos, n, by_u64, ino) != NULL) {
+        if (SEARCH(inos, n, by_u64, ino) != nullptr) {
             rc = add_location(reply, ino, parent, rows);
         }
     }
@@ -140,14 +140,14 @@ int changes_locate(struct meta_reader *reader,
     Gabion__LocateReply *reply = malloc(sizeof *reply);
     int rc = -EINVAL;
 
-    if (reply == NULL) {
+    if (reply == nullptr) {
         return -ENOMEM;
     }
     gabion__locate_reply__init(reply);
     if (request->snapshot != 0 && request->n_ino <= QUERIES_MAX &&
         (request->n_parent == 0 || request->n_parent == request->n_ino)) {
-        rc = meta_reader_run_in(reader, request->snapshot, fill_locations, NULL,
-                                request, reply);
+        rc = meta_reader_run_in(reader, request->snapshot, fill_locations,
+                                nullptr, request, reply);
     }
     return meta_reader_finish(rc, &reply->base, &reply->error, ret_reply);
 }

@@ -93,12 +93,12 @@ static struct span span_at(struct side *side, uint64_t offset)
 static int add_range(Gabion__ChangedRangesReply *reply, struct span span)
 {
     Gabion__ChangedRange *range =
-        reply->n_range > 0 ? reply->range[reply->n_range - 1] : NULL;
+        reply->n_range > 0 ? reply->range[reply->n_range - 1] : nullptr;
 
-    if (range == NULL || range->offset + range->length != span.start ||
+    if (range == nullptr || range->offset + range->length != span.start ||
         range->is_hole != span.is_hole) {
         range = WIRE_ADD(reply, range, changed_range);
-        if (range == NULL) {
+        if (range == nullptr) {
             return -ENOMEM;
         }
         range->offset = span.start;
@@ -155,13 +155,13 @@ int changes_ranges(struct meta_reader *reader,
     Gabion__ChangedRangesReply *reply = malloc(sizeof *reply);
     int rc = -EINVAL;
 
-    if (reply == NULL) {
+    if (reply == nullptr) {
         return -ENOMEM;
     }
     gabion__changed_ranges_reply__init(reply);
     if (request->older < request->newer && request->offset <= INT64_MAX &&
         request->limit > 0 && request->limit <= INSPECT_EXTENTS_MAX) {
-        rc = meta_reader_run_in(reader, request->newer, fill_ranges, NULL,
+        rc = meta_reader_run_in(reader, request->newer, fill_ranges, nullptr,
                                 request, reply);
     }
     return meta_reader_finish(rc, &reply->base, &reply->error, ret_reply);

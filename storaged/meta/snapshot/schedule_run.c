@@ -43,13 +43,13 @@ static int64_t attempt_ms(const Gabion__SnapshotSchedule *schedule)
 /* The schedule whose attempt comes first, or NULL. */
 static const Gabion__SnapshotSchedule *find_next(const struct catalog *catalog)
 {
-    const Gabion__SnapshotSchedule *next = NULL;
+    const Gabion__SnapshotSchedule *next = nullptr;
 
     for (size_t i = 0; i < catalog->list->n_schedule; i++) {
         const Gabion__SnapshotSchedule *schedule = catalog->list->schedule[i];
 
-        if (schedule->mirror == NULL &&
-            (next == NULL || attempt_ms(schedule) < attempt_ms(next))) {
+        if (schedule->mirror == nullptr &&
+            (next == nullptr || attempt_ms(schedule) < attempt_ms(next))) {
             next = schedule;
         }
     }
@@ -64,14 +64,14 @@ static bool is_taken(const struct catalog *catalog,
     const Gabion__Snapshot *newest =
         snapshot_series_newest(catalog->list, schedule->directory);
 
-    return newest != NULL && newest->created_ms >= schedule->due_ms &&
+    return newest != nullptr && newest->created_ms >= schedule->due_ms &&
            snapshot_schedule_next(schedule, newest->created_ms) ==
                snapshot_schedule_next(schedule, now_ms());
 }
 
 static bool was_removed(const Gabion__SnapshotSchedule *schedule)
 {
-    return schedule->mirror == NULL &&
+    return schedule->mirror == nullptr &&
            strcmp(schedule->failure, SNAPSHOT_DIRECTORY_REMOVED) == 0;
 }
 
@@ -132,7 +132,7 @@ static int take_if_due(struct snapshotter *snapshotter)
 {
     const Gabion__SnapshotSchedule *next = find_next(&snapshotter->catalog);
 
-    return next != NULL && attempt_ms(next) <= now_ms()
+    return next != nullptr && attempt_ms(next) <= now_ms()
                ? take(snapshotter, *next)
                : 0;
 }
@@ -162,8 +162,8 @@ static int expire(struct snapshotter *snapshotter,
 
         if (!series.keeps[i] &&
             !snapshot_series_is_spared(schedule, snapshot, expiry_ms) &&
-            snapshot_check_delete(snapshot, expiry_ms, NULL) == 0 &&
-            snapshot_readers_check(snapshotter, snapshot, true, NULL) == 0) {
+            snapshot_check_delete(snapshot, expiry_ms, nullptr) == 0 &&
+            snapshot_readers_check(snapshotter, snapshot, true, nullptr) == 0) {
             rc = snapshot_delete(snapshotter, snapshot);
             --*budget;
         }
@@ -175,15 +175,15 @@ static int expire(struct snapshotter *snapshotter,
 int schedule_make_room(struct snapshotter *snapshotter)
 {
     const Gabion__ListSnapshotsReply *list = snapshotter->catalog.list;
-    const Gabion__SnapshotSchedule *first = NULL;
+    const Gabion__SnapshotSchedule *first = nullptr;
 
     for (size_t i = 0; i < list->n_schedule; i++) {
         if (was_removed(list->schedule[i]) &&
-            (first == NULL || list->schedule[i]->due_ms < first->due_ms)) {
+            (first == nullptr || list->schedule[i]->due_ms < first->due_ms)) {
             first = list->schedule[i];
         }
     }
-    if (first == NULL || !is_still_removed(snapshotter, first, false)) {
+    if (first == nullptr || !is_still_removed(snapshotter, first, false)) {
         return -EDQUOT;
     }
     log_info("ending the schedule of a removed directory directory=%" PRIu64,
@@ -203,7 +203,7 @@ int schedule_run(struct snapshotter *snapshotter, int64_t *ret_wait_ms)
     }
     next = find_next(&snapshotter->catalog);
     *ret_wait_ms = budget == 0 ? 0
-                   : next != NULL
+                   : next != nullptr
                        ? MIN(attempt_ms(next) - now_ms() + 1, WAIT_MS_MAX)
                        : INT32_MAX;
     return rc;

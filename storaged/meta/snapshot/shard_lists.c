@@ -95,7 +95,7 @@ static ProtobufCMessage *prepare(void *context, uint32_t shard)
         compare(repair,
                 (const Gabion__ReadHistoryReply *)calls->results[shard].reply);
     }
-    return repair->request.n_change > 0 ? &repair->request.base : NULL;
+    return repair->request.n_change > 0 ? &repair->request.base : nullptr;
 }
 
 int shard_lists_repair(struct snapshotter *snapshotter)
@@ -110,11 +110,12 @@ int shard_lists_repair(struct snapshotter *snapshotter)
     }
     shard_lists_read(snapshotter, false);
     for (uint32_t i = 0; i < snapshotter->map->n_shards && !differs; i++) {
-        differs = prepare(&repair, i) != NULL;
+        differs = prepare(&repair, i) != nullptr;
     }
     if (!differs) {
-        return shard_calls_check(&snapshotter->calls, 0, NULL) == 0 ? 0
-                                                                    : -EAGAIN;
+        return shard_calls_check(&snapshotter->calls, 0, nullptr) == 0
+                   ? 0
+                   : -EAGAIN;
     }
     rc = catalog_fence(&snapshotter->catalog); /* invariant 2 */
     if (rc != 0) {

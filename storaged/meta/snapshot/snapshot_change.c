@@ -32,7 +32,8 @@ static const Gabion__SnapshotSchedule *find_mirror(
     const Gabion__SnapshotSchedule *schedule =
         catalog_find_schedule(catalog, directory);
 
-    return schedule != NULL && schedule->mirror != NULL ? schedule : NULL;
+    return schedule != nullptr && schedule->mirror != nullptr ? schedule
+                                                              : nullptr;
 }
 
 static int create(struct snapshotter *snapshotter,
@@ -58,7 +59,7 @@ static int create(struct snapshotter *snapshotter,
     wanted.has_locks = request->has_locks;
     wanted.is_scheduled =
         request->origin != 0 &&
-        find_mirror(&snapshotter->catalog, request->directory) != NULL;
+        find_mirror(&snapshotter->catalog, request->directory) != nullptr;
     return snapshot_take(snapshotter, &wanted, request->lock_s,
                          request->is_undo, msg);
 }
@@ -82,7 +83,7 @@ const char *snapshot_open_hold_prefix(const char *name)
             return prefixes[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* How many other snapshots of its directory have a hold with this prefix. */
@@ -126,7 +127,7 @@ static int set_hold(struct snapshotter *snapshotter,
     }
     snapshot.hold = names;
     snapshot.n_hold = n;
-    if (holds && prefix != NULL &&
+    if (holds && prefix != nullptr &&
         count_held(snapshotter->catalog.list, &snapshot, prefix) >=
             MIRROR_HELD_MAX) {
         errmsg_set(msg, "%s already hold %u snapshots of this directory",
@@ -186,14 +187,14 @@ static int end_mirror(struct catalog *catalog,
     Gabion__SnapshotSchedule schedule;
     char none[] = "";
 
-    if (old == NULL) {
+    if (old == nullptr) {
         return catalog_fence(catalog); /* a repetition */
     }
-    if (request->schedule == NULL || request->schedule->mirror != NULL) {
+    if (request->schedule == nullptr || request->schedule->mirror != nullptr) {
         return catalog_remove(catalog, true, request->directory);
     }
     schedule = *old;
-    schedule.mirror = NULL;
+    schedule.mirror = nullptr;
     schedule.every_s = request->schedule->every_s;
     schedule.lock_s = request->schedule->lock_s;
     schedule.due_ms = clock_real_ns() / 1000000;
@@ -211,11 +212,11 @@ static int report_mirror(struct catalog *catalog,
     Gabion__SnapshotSchedule schedule;
     Gabion__Mirror mirror;
 
-    if (news == NULL || news->mirror == NULL) {
+    if (news == nullptr || news->mirror == nullptr) {
         return -EINVAL;
     }
     old = find_mirror(catalog, news->directory);
-    if (old == NULL) {
+    if (old == nullptr) {
         return -ENOENT;
     }
     mirror = *old->mirror;
@@ -241,10 +242,11 @@ static int set_schedule(struct snapshotter *snapshotter,
         snapshot_schedule_check(&schedule, msg) != 0) {
         return -EINVAL;
     }
-    if (old != NULL && old->mirror != NULL && schedule.mirror == NULL) {
+    if (old != nullptr && old->mirror != nullptr &&
+        schedule.mirror == nullptr) {
         return refuse_mirror(msg);
     }
-    if (old == NULL && catalog->list->n_schedule >= SNAPSHOT_SCHEDULES_MAX) {
+    if (old == nullptr && catalog->list->n_schedule >= SNAPSHOT_SCHEDULES_MAX) {
         int rc = schedule_make_room(snapshotter);
 
         if (rc == -EDQUOT) {
@@ -261,7 +263,8 @@ static int set_schedule(struct snapshotter *snapshotter,
     schedule.due_ms = clock_real_ns() / 1000000;
     schedule.tried_ms = 0;
     schedule.failure = none;
-    if (schedule.mirror == NULL && old != NULL && old->failure[0] == '\0') {
+    if (schedule.mirror == nullptr && old != nullptr &&
+        old->failure[0] == '\0') {
         schedule.tried_ms = old->tried_ms;
         schedule.due_ms = MAX(schedule.due_ms,
                               snapshot_schedule_next(&schedule, old->tried_ms));
@@ -275,7 +278,8 @@ static int set_successor(struct catalog *catalog,
                          const Gabion__ChangeSnapshotRequest *request,
                          struct errmsg *msg)
 {
-    bool has_own = catalog_find_schedule(catalog, request->successor) != NULL;
+    bool has_own =
+        catalog_find_schedule(catalog, request->successor) != nullptr;
     const Gabion__SnapshotSchedule *old;
     int rc = request->successor != request->directory
                  ? check_directory(request->successor, request->path, msg)
@@ -286,15 +290,16 @@ static int set_successor(struct catalog *catalog,
 
         if (snapshot_owner(&snapshot) == request->directory &&
             snapshot_list_find(catalog->list, request->successor,
-                               snapshot.name) == NULL) {
+                               snapshot.name) == nullptr) {
             snapshot.successor = request->successor;
             snapshot.path = request->path;
             snapshot.is_scheduled = snapshot.is_scheduled && !has_own;
             rc = catalog_put(catalog, &snapshot);
         }
     }
-    old = rc == 0 ? catalog_find_schedule(catalog, request->directory) : NULL;
-    if (old == NULL || old->mirror != NULL) {
+    old =
+        rc == 0 ? catalog_find_schedule(catalog, request->directory) : nullptr;
+    if (old == nullptr || old->mirror != nullptr) {
         return rc;
     }
     if (!has_own) {
@@ -365,7 +370,7 @@ int snapshot_change(struct snapshotter *snapshotter,
     struct catalog *catalog = &snapshotter->catalog;
     const Gabion__Snapshot *snapshot = catalog_find(catalog, request->id);
 
-    if (snapshot != NULL) {
+    if (snapshot != nullptr) {
         return change_existing(snapshotter, snapshot, request, msg);
     }
     switch (request->action) {
@@ -375,11 +380,11 @@ int snapshot_change(struct snapshotter *snapshotter,
         return catalog_fence(
             catalog); /* a repetition, if the copy is current */
     case GABION__SNAPSHOT_ACTION__SNAPSHOT_SCHEDULE:
-        return request->schedule != NULL
+        return request->schedule != nullptr
                    ? set_schedule(snapshotter, *request->schedule, msg)
                    : -EINVAL;
     case GABION__SNAPSHOT_ACTION__SNAPSHOT_UNSCHEDULE:
-        return find_mirror(catalog, request->directory) != NULL
+        return find_mirror(catalog, request->directory) != nullptr
                    ? refuse_mirror(msg)
                    : catalog_remove(catalog, true, request->directory);
     case GABION__SNAPSHOT_ACTION__SNAPSHOT_REPORT_MIRROR:

@@ -51,7 +51,7 @@ int snapshot_nodes_check_space(struct snapshotter *snapshotter,
 
 static bool has_synced(const struct rpc_call *call)
 {
-    return call->rc == 0 && call->reply != NULL &&
+    return call->rc == 0 && call->reply != nullptr &&
            ((const Gabion__SyncBlocksReply *)call->reply)->error == 0;
 }
 
@@ -146,9 +146,10 @@ int snapshot_nodes_sync(struct snapshotter *snapshotter, struct errmsg *msg)
 {
     struct rpc_call *calls = calloc(snapshotter->map->n_nodes, sizeof *calls);
     struct syncs syncs = { 0 };
-    struct rpc_queue *queue = NULL;
-    int rc = calls != NULL ? rpc_queue_new(snapshotter->job.host->rpc, &queue)
-                           : -ENOMEM;
+    struct rpc_queue *queue = nullptr;
+    int rc = calls != nullptr
+                 ? rpc_queue_new(snapshotter->job.host->rpc, &queue)
+                 : -ENOMEM;
 
     if (rc == 0) {
         rc = run_rounds(snapshotter, queue, calls, &syncs);
@@ -159,7 +160,7 @@ int snapshot_nodes_sync(struct snapshotter *snapshotter, struct errmsg *msg)
                    "%zu nodes could not sync their data: see gabion status",
                    syncs.n_started - syncs.n_synced);
     }
-    for (size_t i = 0; calls != NULL && i < snapshotter->map->n_nodes; i++) {
+    for (size_t i = 0; calls != nullptr && i < snapshotter->map->n_nodes; i++) {
         rpc_call_clear(&calls[i]);
     }
     free(calls);

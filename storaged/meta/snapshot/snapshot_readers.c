@@ -53,7 +53,7 @@ int snapshot_readers_set(struct snapshotter *snapshotter,
     Gabion__SnapshotReader reader;
     int rc;
 
-    if (request->reader == NULL || request->reader->hold_s > HOLD_S_MAX) {
+    if (request->reader == nullptr || request->reader->hold_s > HOLD_S_MAX) {
         return -EINVAL;
     }
     reader = *request->reader;

@@ -42,14 +42,14 @@ static int read_place_once(struct snapshotter *snapshotter,
         return rc;
     }
     attr = reply->attr;
-    if (attr == NULL || !S_ISDIR(attr->mode) || attr->nlink == 0) {
+    if (attr == nullptr || !S_ISDIR(attr->mode) || attr->nlink == 0) {
         rc = -ENOENT;
     }
-    if (attr != NULL) {
+    if (attr != nullptr) {
         place->parent = rc == 0 ? attr->parent : 0;
         place->arrived_ns = attr->arrived_ns;
     }
-    gabion__attr_reply__free_unpacked(reply, NULL);
+    gabion__attr_reply__free_unpacked(reply, nullptr);
     return rc;
 }
 
@@ -67,7 +67,7 @@ static int read_place(struct snapshotter *snapshotter,
 
     while ((rc = read_place_once(snapshotter, &request, deadline_ms, place)) ==
            -ERR_SLOT_MOVED) {
-        (void)nanosleep(&rest, NULL);
+        (void)nanosleep(&rest, nullptr);
         rc = snapshotter_load_map(snapshotter);
         if (rc != 0) {
             break;
@@ -123,13 +123,13 @@ int snapshot_realms_find(struct snapshotter *snapshotter,
     int64_t deadline_ms = clock_mono_ms() + WALKS_MS;
     uint32_t own = ino_realm(snapshot->directory);
 
-    snapshot->realm = NULL;
+    snapshot->realm = nullptr;
     snapshot->n_realm = 0;
     if (snapshot->directory == FILESYSTEM_ROOT) {
         return 0;
     }
     snapshot->realm = calloc(MAP_CLIENTS_MAX + 1, sizeof *snapshot->realm);
-    if (snapshot->realm == NULL) {
+    if (snapshot->realm == nullptr) {
         return -ENOMEM;
     }
     for (size_t i = 0; i < snapshotter->map->n_clients; i++) {

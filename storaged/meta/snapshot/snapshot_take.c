@@ -36,12 +36,13 @@ static int check_catalog(const struct taking *taking, struct errmsg *msg)
         taking->is_undo ? SNAPSHOT_UNDOING : SNAPSHOT_MANUAL;
     int rc = 0;
 
-    if (snapshot_list_find(list, snapshot->directory, snapshot->name) != NULL) {
+    if (snapshot_list_find(list, snapshot->directory, snapshot->name) !=
+        nullptr) {
         errmsg_set(msg, "snapshot '%s' of %s already exists", snapshot->name,
                    snapshot->path);
         return -EEXIST;
     }
-    if (snapshot->is_scheduled && schedule != NULL && !taking->is_undo) {
+    if (snapshot->is_scheduled && schedule != nullptr && !taking->is_undo) {
         rc = snapshot_series_rank(
             list, schedule, snapshotter_now_ms(taking->snapshotter), &rank);
     }
@@ -175,7 +176,7 @@ static int publish(struct taking *taking, uint32_t lock_s, struct errmsg *msg)
         name = snapshot_time_name(snapshot.is_scheduled ? "auto" : "manual",
                                   time_ms);
         if (snapshot_list_find(catalog->list, snapshot.directory, name.text) ==
-            NULL) {
+            nullptr) {
             snapshot.name = name.text;
         }
     }
@@ -224,7 +225,7 @@ int snapshot_take(struct snapshotter *snapshotter,
                    .context = &taking },
     };
     int rc =
-        taking.places != NULL ? snapshotter_load_map(snapshotter) : -ENOMEM;
+        taking.places != nullptr ? snapshotter_load_map(snapshotter) : -ENOMEM;
 
     if (rc == 0 && !is_undo) {
         rc = snapshot_nodes_check_space(snapshotter, msg);

@@ -20,7 +20,7 @@
 
 int snapshotter_load_map(struct snapshotter *snapshotter)
 {
-    struct cluster_map *map = NULL;
+    struct cluster_map *map = nullptr;
     int rc = SHARD_QUERY(snapshotter->job.shard, meta_read_map, &map);
 
     if (rc == 0) {
@@ -111,10 +111,10 @@ static void run_request(struct snapshotter *snapshotter,
         repair_if_due(snapshotter); /* a deleted snapshot is gone on return */
         gabion__change_snapshot_reply__init(&reply);
         reply.snapshot = catalog_find(&snapshotter->catalog, message->id);
-        rpc_reply(request->rpc, &reply.base, NULL, 0, 0);
+        rpc_reply(request->rpc, &reply.base, nullptr, 0, 0);
     } else {
         meta_reply_result(request->rpc, snapshotter->job.shard, rc,
-                          msg.text[0] != '\0' ? msg.text : NULL);
+                          msg.text[0] != '\0' ? msg.text : nullptr);
     }
 }
 
@@ -123,10 +123,10 @@ static bool is_open_to_clients(const Gabion__ChangeSnapshotRequest *request)
     switch (request->action) {
     case GABION__SNAPSHOT_ACTION__SNAPSHOT_HOLD:
     case GABION__SNAPSHOT_ACTION__SNAPSHOT_RELEASE:
-        return snapshot_open_hold_prefix(request->name) != NULL;
+        return snapshot_open_hold_prefix(request->name) != nullptr;
     case GABION__SNAPSHOT_ACTION__SNAPSHOT_REPORT_BACKUP:
     case GABION__SNAPSHOT_ACTION__SNAPSHOT_FORGET_BACKUP:
-        return request->backup != NULL &&
+        return request->backup != nullptr &&
                backup_job_is_of_client(request->backup);
     default:
         return false;
@@ -149,7 +149,7 @@ void snapshotter_serve(struct snapshotter *snapshotter, struct rpc_request *rpc)
         meta_reply_error(rpc, EACCES, "only administrators may do that");
         return;
     }
-    if (snapshotter == NULL) {
+    if (snapshotter == nullptr) {
         meta_reply_error(rpc, EINVAL, "snapshots are managed by shard 0");
         return;
     }
@@ -207,7 +207,7 @@ static int64_t step(void *context)
 
 void snapshotter_wake(struct snapshotter *snapshotter)
 {
-    if (snapshotter != NULL) {
+    if (snapshotter != nullptr) {
         atomic_store(&snapshotter->may_differ, true);
         worker_wake(&snapshotter->job.worker);
     }

@@ -78,8 +78,8 @@ static int change_page(struct run *run, const Gabion__ReadTrashReply *page)
         Gabion__TrashEntry *entry = page->entry[i];
 
         if (decide(run, entry)) {
-            gabion__attr__free_unpacked(entry->attr, NULL);
-            entry->attr = NULL;
+            gabion__attr__free_unpacked(entry->attr, nullptr);
+            entry->attr = nullptr;
             changed[op.n_entry++] = entry;
         }
     }
@@ -116,10 +116,10 @@ static int run_pages(struct run *run)
     int rc = 0;
 
     while (rc == 0 && has_more && run->n_ops < OPS_MAX) {
-        Gabion__ReadTrashReply *page = NULL;
+        Gabion__ReadTrashReply *page = nullptr;
 
         rc = read_page(run, &page);
-        if (page == NULL) {
+        if (page == nullptr) {
             run->wait_ms = -1;
             return rc;
         }
@@ -128,7 +128,7 @@ static int run_pages(struct run *run)
             rc = change_page(run, page);
         }
         has_more = page->n_entry == TRASH_PAGE_MAX;
-        gabion__read_trash_reply__free_unpacked(page, NULL);
+        gabion__read_trash_reply__free_unpacked(page, nullptr);
     }
     return rc != 0 ? rc : run->walk_rc;
 }

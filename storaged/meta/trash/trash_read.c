@@ -82,7 +82,7 @@ static int add_entry(struct meta_reader *reader,
     struct meta_inode inode;
     int rc;
 
-    if (entry == NULL) {
+    if (entry == nullptr) {
         return -ENOMEM;
     }
     meta_inode_from_row(row, FIRST_INODE_COLUMN, &inode);
@@ -104,10 +104,10 @@ static int add_entry(struct meta_reader *reader,
 static int add_rule(Gabion__ReadTrashReply *reply, sqlite3_stmt *row)
 {
     Gabion__TrashRule *rule = WIRE_ADD(reply, rule, trash_rule);
-    ProtobufCBinaryData key = { 0, NULL };
+    ProtobufCBinaryData key = { 0, nullptr };
     int rc;
 
-    if (rule == NULL) {
+    if (rule == nullptr) {
         return -ENOMEM;
     }
     rule->ino = meta_sql_u64(row, 0);
@@ -178,7 +178,7 @@ static int list_moves(struct meta_reader *reader,
                       uint64_t ino,
                       Gabion__ReadTrashReply *reply)
 {
-    sqlite3_stmt *rows = NULL;
+    sqlite3_stmt *rows = nullptr;
     int rc =
         meta_sql_query(&reader->sql,
                        "SELECT parent, moved_ns FROM trash_move WHERE ino = ?1"
@@ -188,7 +188,7 @@ static int list_moves(struct meta_reader *reader,
     SQL_FOR_ROWS (rows, &rc) {
         Gabion__TrashMove *move = WIRE_ADD(reply, move, trash_move);
 
-        if (move == NULL) {
+        if (move == nullptr) {
             return -ENOMEM;
         }
         move->ino = ino;
@@ -209,7 +209,7 @@ static int list_place(struct meta_reader *reader,
     sqlite3_stmt *rows;
     int rc =
         place.len == sizeof(uint64_t) || trash_key_is_valid(&place)
-            ? meta_sql_query(&reader->sql, entries_by_place, NULL, 0, &rows)
+            ? meta_sql_query(&reader->sql, entries_by_place, nullptr, 0, &rows)
             : -EINVAL;
 
     if (rc != 0) {
@@ -236,7 +236,7 @@ static int list_places(struct meta_reader *reader,
     int rc = request->n_place <= TRASH_PAGE_MAX
                  ? meta_sql_fetch(&reader->sql,
                                   "SELECT n, n_unindexed FROM trash_total",
-                                  NULL, 0, counts)
+                                  nullptr, 0, counts)
                  : -EINVAL;
 
     if (rc != 0 || counts[1] > 0) {
@@ -266,7 +266,7 @@ static int find_undo(struct meta_reader *reader,
         return rc == -ENOENT ? 0 : rc;
     }
     reply->undo = malloc(sizeof *reply->undo);
-    if (reply->undo == NULL) {
+    if (reply->undo == nullptr) {
         return -ENOMEM;
     }
     gabion__trash_undo__init(reply->undo);
@@ -282,7 +282,7 @@ static int list_rows(struct meta_reader *reader,
                      Gabion__ReadTrashReply *reply)
 {
     sqlite3_stmt *rows;
-    int rc = meta_sql_query(&reader->sql, query->text, NULL, 0, &rows);
+    int rc = meta_sql_query(&reader->sql, query->text, nullptr, 0, &rows);
 
     if (rc != 0) {
         return rc;
@@ -333,9 +333,9 @@ static int fill(struct meta_reader *reader,
         return rc;
     }
     reply->moved = state->moved;
-    gabion__slot_state__free_unpacked(state, NULL);
-    return query->request != NULL ? serve(reader, *query, reply)
-                                  : list_rows(reader, query, reply);
+    gabion__slot_state__free_unpacked(state, nullptr);
+    return query->request != nullptr ? serve(reader, *query, reply)
+                                     : list_rows(reader, query, reply);
 }
 
 static int run(struct meta_reader *reader,
@@ -345,11 +345,11 @@ static int run(struct meta_reader *reader,
     Gabion__ReadTrashReply *reply = malloc(sizeof *reply);
     int rc;
 
-    if (reply == NULL) {
+    if (reply == nullptr) {
         return -ENOMEM;
     }
     gabion__read_trash_reply__init(reply);
-    rc = meta_reader_run(reader, fill, NULL, query, reply);
+    rc = meta_reader_run(reader, fill, nullptr, query, reply);
     return meta_reader_finish(rc, &reply->base, &reply->error, ret_reply);
 }
 
@@ -388,7 +388,7 @@ int trash_read_due(struct meta_reader *reader,
 int trash_read_stats(struct meta_reader *reader, Gabion__ShardStatsReply *stats)
 {
     sqlite3_stmt *row =
-        meta_reader_statement(reader, READ_TRASH_TOTAL, NULL, 0);
+        meta_reader_statement(reader, READ_TRASH_TOTAL, nullptr, 0);
     int rc = meta_sql_row(row);
 
     if (rc == 0) {

@@ -80,7 +80,7 @@ void txn_call_own(struct txn_coordinator *c,
 
 int txn_reply_error(int rc, const Gabion__TxnReply *reply)
 {
-    if (rc != 0 || reply->error != 0 || reply->result == NULL) {
+    if (rc != 0 || reply->error != 0 || reply->result == nullptr) {
         return TXN_UNKNOWN;
     }
     return reply->result->error;
@@ -94,14 +94,14 @@ static bool is_known(const struct txn_coordinator *c,
     bool is_blank = record->session == 0 && record->state == META_TXN_PREPARING;
 
     /* Its Begin may just not have been answered yet. */
-    for (const struct txn *txn = c->txns; txn != NULL; txn = txn->next) {
+    for (const struct txn *txn = c->txns; txn != nullptr; txn = txn->next) {
         if (txn->number == record->number ||
             (is_blank && txn->state == TXN_COMMIT &&
              txn->number < record->number)) {
             return true;
         }
     }
-    for (const struct txn_op *client_op = c->client_ops; client_op != NULL;
+    for (const struct txn_op *client_op = c->client_ops; client_op != nullptr;
          client_op = client_op->next) {
         if (is_blank && client_op->state == TXN_OP_BLANK) {
             return true;
@@ -126,7 +126,7 @@ static struct txn_orphan *find_orphan(struct txn_coordinator *c,
             return &c->orphans[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static void note_intent(struct txn_coordinator *c,
@@ -135,7 +135,7 @@ static void note_intent(struct txn_coordinator *c,
 {
     struct txn_orphan *orphan = find_orphan(c, intent);
 
-    if (orphan == NULL) {
+    if (orphan == nullptr) {
         if (ARRAY_GROW(&c->orphans, c->n_orphans) != 0) {
             return; /* the next scan finds it again */
         }
@@ -226,7 +226,7 @@ int txn_coordinator_new(uint32_t shard,
 {
     struct txn_coordinator *c = calloc(1, sizeof *c);
 
-    if (c == NULL) {
+    if (c == nullptr) {
         return -ENOMEM;
     }
     c->shard = shard;
@@ -239,18 +239,18 @@ int txn_coordinator_new(uint32_t shard,
 
 static void drop_txns(struct txn_coordinator *c)
 {
-    for (struct txn *txn = c->txns; txn != NULL; txn = txn->next) {
+    for (struct txn *txn = c->txns; txn != nullptr; txn = txn->next) {
         txn->state = TXN_GONE;
     }
     txn_drop_gone(c);
     free(c->orphans);
-    c->orphans = NULL;
+    c->orphans = nullptr;
     c->n_orphans = 0;
 }
 
 void txn_coordinator_free(struct txn_coordinator *c)
 {
-    if (c != NULL) {
+    if (c != nullptr) {
         txn_coordinator_resign(c);
         free(c);
     }
@@ -267,15 +267,15 @@ void txn_coordinator_resign(struct txn_coordinator *c)
     c->is_leading = false;
     drop_txns(c);
     txn_mover_reset(&c->mover);
-    while (c->client_ops != NULL) {
-        txn_op_complete(c, c->client_ops, -EREMCHG, NULL, 0);
+    while (c->client_ops != nullptr) {
+        txn_op_complete(c, c->client_ops, -EREMCHG, nullptr, 0);
     }
 }
 
 static bool has_stated(Gabion__Op *const *ops, size_t n_ops)
 {
     for (size_t i = 0; i < n_ops; i++) {
-        if (ops[i]->cross_shard != NULL) {
+        if (ops[i]->cross_shard != nullptr) {
             return true;
         }
     }
@@ -298,7 +298,7 @@ static bool take_over(struct txn_coordinator *c,
                       size_t n_ops,
                       void *cookie)
 {
-    for (struct txn_op *old = c->client_ops; old != NULL; old = old->next) {
+    for (struct txn_op *old = c->client_ops; old != nullptr; old = old->next) {
         bool is_same_remote = old->is_remote && old->op->sequence != 0 &&
                               old->op->body_case == ops[0]->body_case;
 
@@ -308,7 +308,7 @@ static bool take_over(struct txn_coordinator *c,
             old->request->n_op <= n_ops &&
             old->request->op[old->request->n_op - 1]->sequence ==
                 ops[old->request->n_op - 1]->sequence) {
-            c->host->answer(c->context, old->cookie, -ETIMEDOUT, NULL, 0);
+            c->host->answer(c->context, old->cookie, -ETIMEDOUT, nullptr, 0);
             old->cookie = cookie;
             for (size_t i = 0; i < old->request->n_op; i++) {
                 old->request->op[i]->overrides = ops[i]->overrides;
@@ -339,7 +339,7 @@ int txn_coordinator_start(struct txn_coordinator *c,
         return 0;
     }
     client_op = calloc(1, sizeof *client_op);
-    if (client_op == NULL) {
+    if (client_op == nullptr) {
         return -ENOMEM;
     }
     client_op->is_stated =
@@ -347,7 +347,7 @@ int txn_coordinator_start(struct txn_coordinator *c,
     request.n_op = client_op->is_stated ? n_ops : 1;
     request.op = ops;
     client_op->request = meta_reply_copy(&request.base);
-    if (client_op->request == NULL) {
+    if (client_op->request == nullptr) {
         free(client_op);
         return -ENOMEM;
     }
@@ -379,14 +379,14 @@ static void dispatch(struct txn_coordinator *c,
         txn_mover_reply(c, now_ms, rc, reply);
         return;
     }
-    for (struct txn_op *client_op = c->client_ops; client_op != NULL;
+    for (struct txn_op *client_op = c->client_ops; client_op != nullptr;
          client_op = client_op->next) {
         if (client_op->tag == tag) {
             txn_op_reply(c, client_op, now_ms, rc, reply);
             return;
         }
     }
-    for (struct txn *txn = c->txns; txn != NULL; txn = txn->next) {
+    for (struct txn *txn = c->txns; txn != nullptr; txn = txn->next) {
         if (txn->tag == tag) {
             txn_reply(c, txn, now_ms, rc, reply);
             return;
@@ -414,7 +414,7 @@ void txn_coordinator_reply(struct txn_coordinator *c,
 {
     if (c->is_leading && tag != 0) {
         /* After a failure, a scan finds the records again. */
-        for (struct txn *txn = c->txns; txn != NULL; txn = txn->next) {
+        for (struct txn *txn = c->txns; txn != nullptr; txn = txn->next) {
             txn->state = txn->forget_tag == tag ? TXN_GONE : txn->state;
         }
         dispatch(c, now_ms, tag, rc, reply);
@@ -424,7 +424,7 @@ void txn_coordinator_reply(struct txn_coordinator *c,
 
 void txn_coordinator_wake(struct txn_coordinator *c, int64_t now_ms)
 {
-    for (struct txn_op *client_op = c->client_ops; client_op != NULL;
+    for (struct txn_op *client_op = c->client_ops; client_op != nullptr;
          client_op = client_op->next) {
         if (client_op->state == TXN_OP_WAIT && client_op->is_leased) {
             client_op->due_ms = now_ms;
@@ -439,10 +439,10 @@ void txn_coordinator_tick(struct txn_coordinator *c, int64_t now_ms)
     if (!c->is_leading) {
         return;
     }
-    for (struct txn *txn = c->txns; txn != NULL; txn = txn->next) {
+    for (struct txn *txn = c->txns; txn != nullptr; txn = txn->next) {
         txn_tick(c, txn, now_ms);
     }
-    for (struct txn_op *client_op = c->client_ops; client_op != NULL;
+    for (struct txn_op *client_op = c->client_ops; client_op != nullptr;
          client_op = next) {
         next = client_op->next;
         txn_op_tick(c, client_op, now_ms);
@@ -464,10 +464,10 @@ int64_t txn_coordinator_due(const struct txn_coordinator *c)
     if (c->mover.is_active && c->mover.due_ms < due_ms) {
         due_ms = c->mover.due_ms;
     }
-    for (const struct txn *txn = c->txns; txn != NULL; txn = txn->next) {
+    for (const struct txn *txn = c->txns; txn != nullptr; txn = txn->next) {
         due_ms = txn->due_ms < due_ms ? txn->due_ms : due_ms;
     }
-    for (const struct txn_op *client_op = c->client_ops; client_op != NULL;
+    for (const struct txn_op *client_op = c->client_ops; client_op != nullptr;
          client_op = client_op->next) {
         int64_t next_ms = client_op->state == TXN_OP_TXN ||
                                   client_op->deadline_ms < client_op->due_ms

@@ -28,8 +28,8 @@ static uint32_t rows_max(const struct txn_coordinator *c)
 
 void txn_mover_reset(struct txn_mover *mover)
 {
-    gabion__txn_reply__free_unpacked(mover->read, NULL);
-    gabion__slot_cursor__free_unpacked(mover->cursor, NULL);
+    gabion__txn_reply__free_unpacked(mover->read, nullptr);
+    gabion__slot_cursor__free_unpacked(mover->cursor, nullptr);
     *mover = (struct txn_mover){ .is_active = false };
 }
 
@@ -86,7 +86,7 @@ static void send_chunk(struct txn_coordinator *c)
 
     body.borrower = mover->read->slot_state->move->to;
     body.id = ids;
-    for (size_t i = 0; chunk != NULL && i < chunk->n_object; i++) {
+    for (size_t i = 0; chunk != nullptr && i < chunk->n_object; i++) {
         uint32_t owner = object_info_owner(chunk->object[i]);
 
         if (chunk->loan[i] == 0 && owner != body.borrower &&
@@ -112,7 +112,7 @@ static void begin_or_end(struct txn_coordinator *c)
     Gabion__SlotTransfer move = GABION__SLOT_TRANSFER__INIT;
     struct txn_move planned;
 
-    if (c->host->find_move == NULL ||
+    if (c->host->find_move == nullptr ||
         !c->host->find_move(c->context, &planned) ||
         planned.number <= c->mover.number) {
         txn_mover_reset(&c->mover);
@@ -185,7 +185,7 @@ static bool is_complete(const struct txn_mover *mover, bool is_frozen)
 {
     const Gabion__SlotChunk *chunk = mover->read->chunk;
 
-    return chunk->is_last || (is_frozen && mover->cursor != NULL &&
+    return chunk->is_last || (is_frozen && mover->cursor != nullptr &&
                               mover->cursor->n_chunks < chunk->next->n_chunks);
 }
 
@@ -197,12 +197,12 @@ static void take_cursor(struct txn_coordinator *c)
     bool is_frozen =
         mover->read->slot_state->phase == GABION__SLOT_PHASE__SLOTS_FROZEN;
 
-    if (chunk != NULL && is_complete(mover, is_frozen)) {
+    if (chunk != nullptr && is_complete(mover, is_frozen)) {
         send_step(c, GABION__SLOT_ACTION__SLOTS_ACTIVATE);
-    } else if (chunk != NULL && !is_frozen &&
+    } else if (chunk != nullptr && !is_frozen &&
                has_caught_up(mover, chunk->backlog)) {
         end_phase(c);
-    } else if (chunk == NULL || chunk->backlog != 0) {
+    } else if (chunk == nullptr || chunk->backlog != 0) {
         send_read(c);
     }
 }
@@ -213,7 +213,7 @@ static void was_read(struct txn_coordinator *c, const Gabion__TxnReply *reply)
 {
     struct txn_mover *mover = &c->mover;
     const Gabion__SlotTransfer *move = reply->slot_state->move;
-    uint64_t number = move != NULL ? move->number : 0;
+    uint64_t number = move != nullptr ? move->number : 0;
 
     if (number != mover->number) { /* the cursor was of another move */
         txn_mover_reset(mover);
@@ -223,9 +223,9 @@ static void was_read(struct txn_coordinator *c, const Gabion__TxnReply *reply)
         send_read(c);
         return;
     }
-    gabion__txn_reply__free_unpacked(mover->read, NULL);
+    gabion__txn_reply__free_unpacked(mover->read, nullptr);
     mover->read = meta_reply_copy(&reply->base);
-    if (mover->read != NULL) {
+    if (mover->read != nullptr) {
         take_read(c);
     }
 }
@@ -252,8 +252,8 @@ static void was_applied(struct txn_coordinator *c,
         mover->is_taken = true;
     } else if (mover->action == GABION__SLOT_ACTION__SLOTS_FREEZE) {
         mover->is_recalled = true;
-    } else if (result->cursor != NULL) {
-        gabion__slot_cursor__free_unpacked(mover->cursor, NULL);
+    } else if (result->cursor != nullptr) {
+        gabion__slot_cursor__free_unpacked(mover->cursor, nullptr);
         mover->cursor = meta_reply_copy(&result->cursor->base);
         take_cursor(c);
         return;
@@ -272,7 +272,7 @@ void txn_mover_reply(struct txn_coordinator *c,
 
     mover->tag = 0;
     if (mover->call == TXN_MOVER_READ) {
-        if (rc == 0 && reply->error == 0 && reply->slot_state != NULL) {
+        if (rc == 0 && reply->error == 0 && reply->slot_state != nullptr) {
             was_read(c, reply);
         }
     } else if (mover->call == TXN_MOVER_LEND) {
@@ -298,7 +298,7 @@ void txn_mover_poll(struct txn_coordinator *c, bool is_moving, int64_t now_ms)
     struct txn_move planned;
 
     if (!c->mover.is_active &&
-        (is_moving || (c->host->find_move != NULL &&
+        (is_moving || (c->host->find_move != nullptr &&
                        c->host->find_move(c->context, &planned)))) {
         c->mover.is_active = true;
         c->mover.due_ms = now_ms;

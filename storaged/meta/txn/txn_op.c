@@ -43,7 +43,7 @@ static void begin(struct txn_coordinator *c, struct txn_op *client_op)
     body.n_step = plan->n_parts > 0 ? plan->parts[0].n : 0;
     body.step = plan->parts[0].pointers;
     body.last = (uint32_t)plan->last;
-    body.create = plan->insert != 0 ? op->create : NULL;
+    body.create = plan->insert != 0 ? op->create : nullptr;
     begin.session = op->session;
     begin.sequence = op->sequence;
     begin.acked = op->acked;
@@ -89,7 +89,7 @@ static void run_plan(struct txn_coordinator *c,
                      int64_t now_ms)
 {
     if (!client_op->is_careful && txn_steps_can_follow(&client_op->plan)) {
-        txn_run(c, client_op, now_ms, NULL);
+        txn_run(c, client_op, now_ms, nullptr);
     } else {
         client_op->is_careful = true; /* if there is another attempt */
         begin(c, client_op);
@@ -126,7 +126,7 @@ void txn_op_attempt(struct txn_coordinator *c,
 {
     client_op->due_ms = now_ms + txn_resend_ms(c, client_op->n_resends);
     if (client_op->is_stated) {
-        txn_run(c, client_op, now_ms, NULL);
+        txn_run(c, client_op, now_ms, nullptr);
     } else if (client_op->is_remote) {
         memset(&client_op->peeks, 0, sizeof client_op->peeks);
         plan_op(c, client_op, now_ms);
@@ -170,7 +170,7 @@ void txn_op_complete(struct txn_coordinator *c,
     }
     *link = client_op->next;
     c->host->answer(c->context, client_op->cookie, rc, results, n);
-    gabion__batch__free_unpacked(client_op->request, NULL);
+    gabion__batch__free_unpacked(client_op->request, nullptr);
     free(client_op);
 }
 
@@ -184,7 +184,7 @@ bool txn_is_transient(int error)
 static bool enters(const Gabion__Op *op, uint64_t directory)
 {
     if (op->body_case != GABION__OP__BODY_RENAME) {
-        return op_entry_name(op) != NULL && op_home(op) == directory;
+        return op_entry_name(op) != nullptr && op_home(op) == directory;
     }
     return op->rename->new_parent == directory ||
            (op->rename->flags == RENAME_FLAG_EXCHANGE &&
@@ -261,7 +261,7 @@ static void peeked(struct txn_coordinator *c,
     struct txn_peek_result *peeked_inode = txn_peeks_next(&client_op->peeks);
 
     *peeked_inode = (struct txn_peek_result){ .is_known = true };
-    if (seen->attr != NULL) {
+    if (seen->attr != nullptr) {
         peeked_inode->exists = true;
         peeked_inode->mode = seen->attr->mode;
         peeked_inode->nlink = seen->attr->nlink;
@@ -281,16 +281,16 @@ void txn_op_reply(struct txn_coordinator *c,
     bool is_peek = client_op->state == TXN_OP_PEEK;
 
     client_op->tag = 0;
-    if (is_peek && rc == 0 && reply->error == 0 && reply->seen != NULL) {
+    if (is_peek && rc == 0 && reply->error == 0 && reply->seen != nullptr) {
         peeked(c, client_op, now_ms, reply->seen);
     } else if (is_peek || txn_reply_error(rc, reply) == TXN_UNKNOWN ||
                (client_op->state == TXN_OP_BLANK &&
-                txn_add(c, reply->result->txn, now_ms) == NULL)) {
+                txn_add(c, reply->result->txn, now_ms) == nullptr)) {
         txn_op_back_off(c, client_op, now_ms);
     } else if (client_op->state == TXN_OP_TRY) {
         tried(c, client_op, now_ms, reply->result);
     } else if (client_op->state == TXN_OP_BLANK) {
-        txn_run(c, client_op, now_ms, NULL);
+        txn_run(c, client_op, now_ms, nullptr);
     } else if (reply->result->txn != 0) {
         txn_run(c, client_op, now_ms, reply->result);
     } else { /* Begin was blocked or refused, or the op was done before */
@@ -304,7 +304,7 @@ void txn_op_tick(struct txn_coordinator *c,
 {
     if (now_ms >= client_op->deadline_ms) {
         txn_detach_op(c, client_op, now_ms);
-        txn_op_complete(c, client_op, -ETIMEDOUT, NULL, 0);
+        txn_op_complete(c, client_op, -ETIMEDOUT, nullptr, 0);
     } else if (client_op->state != TXN_OP_TXN && now_ms >= client_op->due_ms) {
         client_op->n_resends += client_op->state != TXN_OP_WAIT;
         txn_op_attempt(c, client_op, now_ms);

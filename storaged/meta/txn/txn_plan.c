@@ -56,7 +56,7 @@ static Gabion__TxnStep *add_step(struct txn_plan *plan,
                                  uint32_t place,
                                  bool is_anywhere)
 {
-    struct txn_part *part = NULL;
+    struct txn_part *part = nullptr;
     Gabion__TxnStep *step;
 
     for (size_t i = plan->walk_before; i < plan->n_parts; i++) {
@@ -66,7 +66,7 @@ static Gabion__TxnStep *add_step(struct txn_plan *plan,
             part = &plan->parts[i];
         }
     }
-    if (part == NULL) {
+    if (part == nullptr) {
         part = &plan->parts[plan->n_parts++];
         part->shard = shard;
         part->n = 0;
@@ -116,7 +116,7 @@ static enum txn_need peek_at(Gabion__TxnPeek *peek,
 {
     gabion__txn_peek__init(peek);
     peek->ino = ino;
-    if (name != NULL) {
+    if (name != nullptr) {
         peek->name = *name;
     }
     return TXN_NEEDS_PEEK;
@@ -170,7 +170,7 @@ static enum txn_need plan_link(const Gabion__Link *op,
         return TXN_IS_SINGLE;
     }
     if (!peeks->there.is_known) {
-        return peek_at(peek, op->ino, NULL);
+        return peek_at(peek, op->ino, nullptr);
     }
     if (!peeks->there.exists ||
         (peeks->there.nlink == 0 && op->draft_version == 0)) {
@@ -407,7 +407,7 @@ static enum txn_need plan_rename(const Gabion__Rename *op,
             (rename.is_exchange && S_ISDIR(peeks->there.entry_type));
     }
     if (rename.moves_directories && !peeks->moves.is_known) {
-        return peek_at(peek, 0, NULL);
+        return peek_at(peek, 0, nullptr);
     }
     add_ends(&rename, plan);
     if (rename_error(&rename) == 0) {
@@ -432,7 +432,7 @@ static enum txn_need plan_op(const Gabion__Op *op,
     memset(ret_plan, 0, sizeof *ret_plan);
     /* Only the shard knows whether the parent's slot has moved to or from it.
      */
-    if (name == NULL || shard_of(map, parent) != map->own) {
+    if (name == nullptr || shard_of(map, parent) != map->own) {
         return TXN_IS_SINGLE;
     }
     if (!peeks->here.is_known) {

@@ -95,10 +95,10 @@ static void set_state(struct txn *txn, enum txn_state state)
 
 struct txn *txn_add(struct txn_coordinator *c, uint64_t number, int64_t now_ms)
 {
-    struct txn *txn = number != 0 ? malloc(sizeof *txn) : NULL;
+    struct txn *txn = number != 0 ? malloc(sizeof *txn) : nullptr;
 
     assert(c->is_leading);
-    if (txn != NULL) {
+    if (txn != nullptr) {
         *txn = (struct txn){ .next = c->txns,
                              .number = number,
                              .state = TXN_BLANK,
@@ -111,7 +111,7 @@ struct txn *txn_add(struct txn_coordinator *c, uint64_t number, int64_t now_ms)
 static void txn_free(struct txn *txn)
 {
     for (size_t i = 0; i < txn->n_attrs; i++) {
-        gabion__attr__free_unpacked(txn->attrs[i], NULL);
+        gabion__attr__free_unpacked(txn->attrs[i], nullptr);
     }
     txn_steps_close(&txn->steps);
     free(txn);
@@ -121,7 +121,7 @@ void txn_drop_gone(struct txn_coordinator *c)
 {
     struct txn **link = &c->txns;
 
-    while (*link != NULL) {
+    while (*link != nullptr) {
         struct txn *txn = *link;
 
         if (txn->state == TXN_GONE) {
@@ -138,8 +138,8 @@ static uint64_t low_mark(const struct txn_coordinator *c)
 {
     uint64_t low = UINT64_MAX;
 
-    assert(c->txns != NULL);
-    for (const struct txn *txn = c->txns; txn != NULL; txn = txn->next) {
+    assert(c->txns != nullptr);
+    for (const struct txn *txn = c->txns; txn != nullptr; txn = txn->next) {
         low = txn->number < low ? txn->number : low;
     }
     return low;
@@ -218,7 +218,7 @@ static uint64_t send_entry(struct txn_coordinator *c,
     for (size_t j = 0; j < n; j++) {
         ops[j] = first[j];
     }
-    for (struct txn *txn = c->txns; txn != NULL && i < FORGETS_MAX;
+    for (struct txn *txn = c->txns; txn != nullptr && i < FORGETS_MAX;
          txn = txn->next) {
         if (txn->state == TXN_BLANK && now_ms >= txn->due_ms) {
             set_state(txn, TXN_FORGET);
@@ -242,12 +242,12 @@ static void send_forget(struct txn_coordinator *c,
                         struct txn *txn,
                         int64_t now_ms)
 {
-    assert(txn->client_op == NULL && txn->awaited == 0);
+    assert(txn->client_op == nullptr && txn->awaited == 0);
     if (txn->state != TXN_FORGET) {
         set_state(txn, TXN_FORGET);
     }
     while (txn->state == TXN_FORGET) {
-        (void)send_entry(c, NULL, 0, now_ms);
+        (void)send_entry(c, nullptr, 0, now_ms);
     }
 }
 
@@ -275,7 +275,7 @@ static void send_commit(struct txn_coordinator *c,
     Gabion__Op *ops[ENTRY_OPS_MAX] = { &commit };
     size_t n = 1;
 
-    assert(txn->client_op != NULL);
+    assert(txn->client_op != nullptr);
     assert(txn->awaited == 0 && txn->n_started >= txn->steps.n_parts);
     body.number = txn->number;
     if (txn->steps.is_ordered) {
@@ -321,8 +321,9 @@ static void send_walk(struct txn_coordinator *c, struct txn *txn)
 
 int64_t txn_round_trip_ms(const struct txn_coordinator *c)
 {
-    return c->host->round_trip_ms != NULL ? c->host->round_trip_ms(c->context)
-                                          : 0;
+    return c->host->round_trip_ms != nullptr
+               ? c->host->round_trip_ms(c->context)
+               : 0;
 }
 
 int64_t txn_resend_ms(const struct txn_coordinator *c, unsigned n_resends)
@@ -410,7 +411,7 @@ static void finish(struct txn_coordinator *c,
                    bool is_committed,
                    int64_t now_ms)
 {
-    assert(txn->client_op == NULL);
+    assert(txn->client_op == nullptr);
     txn->is_committed = is_committed;
     txn->awaited = 0;
     for (size_t i = 1; i < txn->n_started; i++) {
@@ -428,10 +429,10 @@ static void answer(struct txn_coordinator *c,
                    size_t n,
                    int64_t now_ms)
 {
-    if (txn->client_op != NULL) {
+    if (txn->client_op != nullptr) {
         assert(txn->client_op->state == TXN_OP_TXN);
         txn_op_answer(c, txn->client_op, results, n, now_ms);
-        txn->client_op = NULL;
+        txn->client_op = nullptr;
     }
 }
 
@@ -451,7 +452,7 @@ static bool keep_attrs(struct txn *txn, const Gabion__OpResult *result)
         if (j == txn->n_attrs && place >= 1 && place <= TXN_RESULTS_MAX) {
             assert(j < TXN_RESULTS_MAX);
             txn->attrs[j] = meta_reply_copy(&result->attr[i]->base);
-            if (txn->attrs[j] == NULL) {
+            if (txn->attrs[j] == nullptr) {
                 return false;
             }
             txn->places[txn->n_attrs++] = place;
@@ -467,7 +468,7 @@ static bool count_vote(struct txn *txn,
                        size_t part,
                        const Gabion__OpResult *result)
 {
-    assert(txn->state == TXN_PREPARE && txn->client_op != NULL);
+    assert(txn->state == TXN_PREPARE && txn->client_op != nullptr);
     if (txn_is_transient(result->error) || result->error == ESTALE) {
         txn_op_learn_policy(txn->client_op, result);
         return false;
@@ -515,9 +516,9 @@ static void walked(struct txn_coordinator *c,
                    const Gabion__TxnSeen *seen)
 {
     assert(txn->next_walk < txn->client_op->plan.n_walks);
-    if (seen == NULL) {
+    if (seen == nullptr) {
         txn->due_ms = now_ms + WALK_WAIT_MS;
-    } else if (seen->attr == NULL || seen->attr->nlink == 0) {
+    } else if (seen->attr == nullptr || seen->attr->nlink == 0) {
         enter(c, txn, TXN_ABORT, now_ms); /* it has gone meanwhile */
     } else {
         txn->walk_ino = seen->attr->parent;
@@ -542,7 +543,7 @@ static void commit_answered(struct txn_coordinator *c,
     if (!is_ordered && n < reply->n_more) {
         (void)txn_add(c, reply->more[n]->txn, now_ms); /* the next blank */
     }
-    if (results[n] == NULL || results[n]->error != 0) {
+    if (results[n] == nullptr || results[n]->error != 0) {
         enter(c, txn, TXN_ABORT, now_ms);
         return;
     }
@@ -580,9 +581,9 @@ void txn_reply(struct txn_coordinator *c,
            txn->state == TXN_ABORT || txn->state == TXN_LEARN);
     txn->tag = 0;
     if (txn->state == TXN_WALK) {
-        walked(c, txn, now_ms, is_served ? reply->seen : NULL);
+        walked(c, txn, now_ms, is_served ? reply->seen : nullptr);
     } else if (!is_served ||
-               (txn->state != TXN_LEARN && reply->result == NULL)) {
+               (txn->state != TXN_LEARN && reply->result == nullptr)) {
         txn->due_ms = now_ms + TXN_FAIL_WAIT_MS;
     } else if (txn->state == TXN_COMMIT) {
         commit_answered(c, txn, now_ms, reply);
@@ -600,9 +601,9 @@ void txn_reply(struct txn_coordinator *c,
 /* The oldest blank, because it holds back the low-water mark; or NULL. */
 static struct txn *find_blank(const struct txn_coordinator *c)
 {
-    struct txn *blank = NULL;
+    struct txn *blank = nullptr;
 
-    for (struct txn *txn = c->txns; txn != NULL; txn = txn->next) {
+    for (struct txn *txn = c->txns; txn != nullptr; txn = txn->next) {
         blank = txn->state == TXN_BLANK ? txn : blank;
     }
     return blank;
@@ -614,23 +615,23 @@ void txn_run(struct txn_coordinator *c,
              const Gabion__OpResult *begun)
 {
     struct txn *txn =
-        begun != NULL ? txn_add(c, begun->txn, now_ms) : find_blank(c);
+        begun != nullptr ? txn_add(c, begun->txn, now_ms) : find_blank(c);
     const Gabion__Batch *request = client_op->request;
     Gabion__TxnBegin blank = blank_request(c);
     int rc;
 
     assert(client_op->state != TXN_OP_TXN);
-    if (txn == NULL && begun != NULL) {
+    if (txn == nullptr && begun != nullptr) {
         txn_op_back_off(c, client_op, now_ms);
         return;
     }
-    if (txn == NULL) {
+    if (txn == nullptr) {
         client_op->state = TXN_OP_BLANK;
         txn_call_own(c, &client_op->tag, c->shard, GABION__OP__BODY_TXN_BEGIN,
                      &blank);
         return;
     }
-    assert(txn->client_op == NULL && txn->steps.n == 0);
+    assert(txn->client_op == nullptr && txn->steps.n == 0);
     rc =
         client_op->is_stated
             ? txn_steps_of_ops(request->op, request->n_op, &c->map, &txn->steps)
@@ -657,9 +658,9 @@ void txn_resume(struct txn_coordinator *c,
     const Gabion__TxnBegin *parts = record->parts;
     bool is_valid =
         parts->n_shard <= TXN_PARTS_MAX && parts->last < TXN_PARTS_MAX;
-    struct txn *txn = is_valid ? txn_add(c, record->number, now_ms) : NULL;
+    struct txn *txn = is_valid ? txn_add(c, record->number, now_ms) : nullptr;
 
-    if (txn == NULL) {
+    if (txn == nullptr) {
         return;
     }
     for (size_t i = 0; i < parts->n_shard; i++) {
@@ -683,11 +684,11 @@ void txn_detach_op(struct txn_coordinator *c,
                    struct txn_op *client_op,
                    int64_t now_ms)
 {
-    for (struct txn *txn = c->txns; txn != NULL; txn = txn->next) {
+    for (struct txn *txn = c->txns; txn != nullptr; txn = txn->next) {
         if (txn->client_op != client_op) {
             continue;
         }
-        txn->client_op = NULL;
+        txn->client_op = nullptr;
         if (is_preparing(txn)) {
             enter(c, txn, TXN_ABORT, now_ms);
         }

@@ -102,7 +102,7 @@ static void push(struct txn_runner *runner, const struct event *event)
     struct event *copy = malloc(sizeof *copy);
 
     /* A lost event would leave a request waiting forever. */
-    assert(copy != NULL);
+    assert(copy != nullptr);
     *copy = *event;
     LOCK_GUARD(&runner->lock);
     STAILQ_INSERT_TAIL(&runner->events, copy, link);
@@ -160,7 +160,7 @@ static void call_end(struct call *call, int rc, Gabion__TxnReply *reply)
                                   .tag = call->tag,
                                   .rc = rc,
                                   .reply = reply });
-    gabion__txn_request__free_unpacked(call->request, NULL);
+    gabion__txn_request__free_unpacked(call->request, nullptr);
     free(call);
     LOCK_GUARD(&runner->lock);
     shard->n_calls--;
@@ -193,7 +193,7 @@ static bool call_retry(struct call *call, uint32_t leader)
 static void call_done(struct rpc_call *rpc)
 {
     struct call *call = CONTAINER_OF(rpc, struct call, rpc);
-    Gabion__TxnReply *reply = NULL;
+    Gabion__TxnReply *reply = nullptr;
     int rc = rpc->rc;
     bool is_lost = rc == -EHOSTUNREACH || rc == -ETIMEDOUT;
     uint32_t leader = 0;
@@ -205,9 +205,9 @@ static void call_done(struct rpc_call *rpc)
     }
     rpc_call_clear(rpc);
     if (is_lost) {
-        if (reply != NULL) {
-            gabion__txn_reply__free_unpacked(reply, NULL);
-            reply = NULL;
+        if (reply != nullptr) {
+            gabion__txn_reply__free_unpacked(reply, nullptr);
+            reply = nullptr;
         }
         if (call_retry(call, leader)) {
             return;
@@ -243,13 +243,13 @@ static void call_send(struct call *call)
         .deadline_ms = clock_mono_ms() + CALL_MS,
         .done = call_done,
     };
-    if (peer != NULL) {
+    if (peer != nullptr) {
         rc = rpc_call_post(runner->queue, peer, &call->rpc);
     } else {
         forget_leader(call);
     }
     if (rc != 0) {
-        call_end(call, rc, NULL);
+        call_end(call, rc, nullptr);
     }
 }
 
@@ -260,7 +260,7 @@ static void end_when_recalled(struct txn_timer *timer)
 {
     struct call *call = CONTAINER_OF(timer, struct call, timer);
     uint64_t session =
-        call->reply->result != NULL ? lease_rules_session(call->job.op) : 0;
+        call->reply->result != nullptr ? lease_rules_session(call->job.op) : 0;
     bool waits = session != 0 ||
                  call->request->body_case == GABION__TXN_REQUEST__BODY_STATUS;
     int rc = waits ? shared_leases_check(call->shard->shared_leases, session,
@@ -280,8 +280,8 @@ static void job_done(struct txn_job *job, const Gabion__TxnReply *reply)
     struct call *call = CONTAINER_OF(job, struct call, job);
 
     call->reply = meta_reply_copy(&reply->base);
-    if (call->reply == NULL) {
-        call_end(call, -ENOMEM, NULL);
+    if (call->reply == nullptr) {
+        call_end(call, -ENOMEM, nullptr);
         return;
     }
     call->timer.run = end_when_recalled;
@@ -305,15 +305,15 @@ static void host_call(void *context,
     struct txn_shard *shard = context;
     struct txn_runner *runner = shard->runner;
     struct call *call =
-        is_known(runner, number) ? calloc(1, sizeof *call) : NULL;
+        is_known(runner, number) ? calloc(1, sizeof *call) : nullptr;
 
-    if (call == NULL) {
+    if (call == nullptr) {
         return; /* the coordinator calls again */
     }
     call->shard = shard;
     call->tag = tag;
     call->request = meta_reply_copy(&request->base);
-    if (call->request == NULL) {
+    if (call->request == nullptr) {
         free(call);
         return;
     }
@@ -410,7 +410,7 @@ static void do_start(const struct event *event)
                               event->n_ops, event->was_refused, event->cookie);
 
     if (rc != 0) {
-        shard->answer(event->cookie, rc, NULL, 0);
+        shard->answer(event->cookie, rc, nullptr, 0);
     }
 }
 
@@ -427,7 +427,7 @@ static void do_later(struct txn_runner *runner, struct txn_timer *timer)
 {
     struct txn_timer **place = &runner->timers;
 
-    while (*place != NULL && (*place)->due_ms <= timer->due_ms) {
+    while (*place != nullptr && (*place)->due_ms <= timer->due_ms) {
         place = &(*place)->next;
     }
     timer->next = *place;
@@ -441,7 +441,7 @@ static void run_laters(struct txn_runner *runner,
 {
     struct txn_timer **timer = &runner->timers;
 
-    while (*timer != NULL) {
+    while (*timer != nullptr) {
         if ((*timer)->shard == shard && (!is_woken || (*timer)->is_woken)) {
             run_later(timer);
         } else {
@@ -477,7 +477,7 @@ static void do_event(struct txn_runner *runner, const struct event *event)
     case EVENT_REPLY:
         txn_coordinator_reply(event->shard->coordinator, clock_mono_ms(),
                               event->tag, event->rc, event->reply);
-        gabion__txn_reply__free_unpacked(event->reply, NULL);
+        gabion__txn_reply__free_unpacked(event->reply, nullptr);
         break;
     case EVENT_LEAD:
         do_lead(event);
@@ -505,10 +505,10 @@ static int64_t do_timers(struct txn_runner *runner)
     int64_t next_ms = INT64_MAX;
     struct txn_shard *s;
 
-    while (runner->timers != NULL && runner->timers->due_ms <= now_ms) {
+    while (runner->timers != nullptr && runner->timers->due_ms <= now_ms) {
         run_later(&runner->timers);
     }
-    if (runner->timers != NULL) {
+    if (runner->timers != nullptr) {
         next_ms = runner->timers->due_ms;
     }
     LIST_FOREACH (s, &runner->shards, link) {
@@ -535,7 +535,7 @@ static int64_t run(void *context)
     event = STAILQ_FIRST(&runner->events);
     STAILQ_INIT(&runner->events);
     (void)pthread_mutex_unlock(&runner->lock);
-    while (event != NULL) {
+    while (event != nullptr) {
         struct event *next = STAILQ_NEXT(event, link);
 
         do_event(runner, event);
@@ -554,14 +554,14 @@ int txn_runner_new(const struct txn_runner_config *config,
 {
     struct txn_runner *runner = calloc(1, sizeof *runner);
 
-    if (runner == NULL) {
+    if (runner == nullptr) {
         return -ENOMEM;
     }
     runner->config = *config;
     runner->config.map = cluster_map_ref(config->map);
     STAILQ_INIT(&runner->events);
-    (void)pthread_mutex_init(&runner->lock, NULL);
-    (void)pthread_cond_init(&runner->idle, NULL);
+    (void)pthread_mutex_init(&runner->lock, nullptr);
+    (void)pthread_cond_init(&runner->idle, nullptr);
     txn_runner_set_map(runner, config->map);
     *ret_runner = runner;
     return 0;
@@ -584,10 +584,10 @@ void txn_runner_set_map(struct txn_runner *runner, struct cluster_map *map)
 
 void txn_runner_free(struct txn_runner *runner)
 {
-    if (runner == NULL) {
+    if (runner == nullptr) {
         return;
     }
-    assert(runner->queue == NULL && LIST_EMPTY(&runner->shards));
+    assert(runner->queue == nullptr && LIST_EMPTY(&runner->shards));
     cluster_map_unref(runner->map);
     cluster_map_unref(runner->config.map);
     (void)pthread_cond_destroy(&runner->idle);
@@ -602,21 +602,21 @@ int txn_runner_start(struct txn_runner *runner, struct rpc_server *server)
     if (rc == 0) {
         rc = worker_start(&runner->worker, "txn_runner", run, runner, 0);
     }
-    if (rc != 0 && runner->queue != NULL) {
+    if (rc != 0 && runner->queue != nullptr) {
         rpc_queue_free(runner->queue);
-        runner->queue = NULL;
+        runner->queue = nullptr;
     }
     return rc;
 }
 
 void txn_runner_stop(struct txn_runner *runner)
 {
-    if (runner->queue == NULL) {
+    if (runner->queue == nullptr) {
         return;
     }
     worker_stop(&runner->worker);
     rpc_queue_free(runner->queue);
-    runner->queue = NULL;
+    runner->queue = nullptr;
 }
 
 int txn_runner_add(struct txn_runner *runner,
@@ -628,7 +628,7 @@ int txn_runner_add(struct txn_runner *runner,
     struct txn_shard *added = calloc(1, sizeof *added);
     int rc = -ENOMEM;
 
-    if (added != NULL) {
+    if (added != nullptr) {
         added->runner = runner;
         added->shard = shard;
         added->shared_leases = shared_leases;

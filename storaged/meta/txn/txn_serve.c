@@ -43,7 +43,7 @@ static void submit(struct txn_job *job)
     Gabion__Op **ops = n > 1 ? calloc(n, sizeof(Gabion__Op *)) : &job->op;
 
     job->op = message->op;
-    if (ops == NULL) {
+    if (ops == nullptr) {
         end(job, -ENOMEM);
         return;
     }
@@ -60,7 +60,7 @@ static void read_ready(struct shard_read *read, int rc)
 {
     struct txn_job *job = CONTAINER_OF(read, struct txn_job, read);
     struct meta_reader *reader;
-    Gabion__TxnReply *reply = NULL;
+    Gabion__TxnReply *reply = nullptr;
 
     if (rc == 0) {
         rc = shard_reader_take(job->shard, &reader);
@@ -74,7 +74,7 @@ static void read_ready(struct shard_read *read, int rc)
         return;
     }
     job->done(job, reply);
-    gabion__txn_reply__free_unpacked(reply, NULL);
+    gabion__txn_reply__free_unpacked(reply, nullptr);
 }
 
 /* Whether a read must be linearizable. A move is correct with chunks from any

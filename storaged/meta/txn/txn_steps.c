@@ -24,7 +24,8 @@ static int init(struct txn_steps *steps,
                                  .ops = calloc(n_ops, sizeof *steps->ops),
                                  .shards = { map->own },
                                  .n_parts = 1 };
-    return steps->steps != NULL && steps->parts != NULL && steps->ops != NULL
+    return steps->steps != nullptr && steps->parts != nullptr &&
+                   steps->ops != nullptr
                ? 0
                : -ENOMEM;
 }
@@ -34,7 +35,7 @@ void txn_steps_close(struct txn_steps *steps)
     free(steps->steps);
     free(steps->parts);
     free(steps->ops);
-    gabion__txn_inode__free_unpacked(steps->insert, NULL);
+    gabion__txn_inode__free_unpacked(steps->insert, nullptr);
 }
 
 /* Add a step of the op that was numbered last. Returns false if it needs
@@ -85,9 +86,10 @@ static int add_ordered(struct txn_steps *steps,
                        const struct txn_plan *plan,
                        const Gabion__TxnInode *insert)
 {
-    steps->insert = insert != NULL ? meta_reply_copy(&insert->base) : NULL;
-    if (plan->insert != 0 && steps->insert == NULL) {
-        return insert != NULL ? -ENOMEM : -EPROTO;
+    steps->insert =
+        insert != nullptr ? meta_reply_copy(&insert->base) : nullptr;
+    if (plan->insert != 0 && steps->insert == nullptr) {
+        return insert != nullptr ? -ENOMEM : -EPROTO;
     }
     steps->is_ordered = true;
     steps->n_parts = plan->n_parts;
@@ -97,7 +99,8 @@ static int add_ordered(struct txn_steps *steps,
             Gabion__TxnStep *step = &steps->steps[steps->n];
 
             *step = plan->parts[i].steps[j];
-            step->inode = step->kind == TXN_STEP_INSERT ? steps->insert : NULL;
+            step->inode =
+                step->kind == TXN_STEP_INSERT ? steps->insert : nullptr;
             steps->parts[steps->n++] = (uint8_t)i;
         }
     }
@@ -112,7 +115,7 @@ int txn_steps_of_plan(const Gabion__Op *op,
 {
     int rc = init(ret_steps, map, 1, plan->n_parts * TXN_STEPS_MAX);
 
-    if (rc == 0 && begun != NULL) {
+    if (rc == 0 && begun != nullptr) {
         return add_ordered(ret_steps, plan, begun->inode);
     }
     ret_steps->n_covered = 1;
@@ -247,7 +250,8 @@ int txn_steps_of_ops(Gabion__Op *const *ops,
     for (size_t i = 0; rc == 0 && i < n; i++) {
         size += gabion__op__get_packed_size(ops[i]);
         if ((i > 0 && size > BATCH_BYTES_MAX) ||
-            (ops[i]->cross_shard != NULL && !add_op(ret_steps, map, ops[i]))) {
+            (ops[i]->cross_shard != nullptr &&
+             !add_op(ret_steps, map, ops[i]))) {
             break;
         }
         ret_steps->n_covered++;
@@ -332,7 +336,7 @@ size_t txn_steps_apply(struct txn_steps *steps,
             op->apply.ino = steps->failed_ino;
         }
         op->header = *request[op->position];
-        op->header.cross_shard = NULL;
+        op->header.cross_shard = nullptr;
         op->header.body_case = GABION__OP__BODY_TXN_APPLY;
         op->header.txn_apply = &op->apply;
         ret_ops[op->position] = &op->header;

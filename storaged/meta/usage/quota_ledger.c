@@ -42,7 +42,7 @@ void quota_ledger_close(struct quota_ledger *ledger)
     }
     free(ledger->accounts);
     free(ledger->keys);
-    gabion__list_quotas_reply__free_unpacked(ledger->list, NULL);
+    gabion__list_quotas_reply__free_unpacked(ledger->list, nullptr);
     *ledger = (struct quota_ledger){ .n = 0 };
 }
 
@@ -50,7 +50,7 @@ size_t quota_ledger_find(const struct quota_ledger *ledger, uint64_t key)
 {
     const uint64_t *found = SEARCH(ledger->keys, ledger->n, by_u64, key);
 
-    return found != NULL ? (size_t)(found - ledger->keys) : ledger->n;
+    return found != nullptr ? (size_t)(found - ledger->keys) : ledger->n;
 }
 
 int quota_ledger_load(struct quota_ledger *ledger,
@@ -64,7 +64,7 @@ int quota_ledger_load(struct quota_ledger *ledger,
         .wants_measurement = ledger->wants_measurement || list->n_quota > 0,
     };
 
-    if (next.accounts == NULL || next.keys == NULL) {
+    if (next.accounts == nullptr || next.keys == nullptr) {
         quota_ledger_close(&next);
         return -ENOMEM;
     }
@@ -77,7 +77,7 @@ int quota_ledger_load(struct quota_ledger *ledger,
         next.version = mix64(next.version + key);
         if (old < ledger->n) {
             next.accounts[next.n] = ledger->accounts[old];
-            ledger->accounts[old].holds = NULL;
+            ledger->accounts[old].holds = nullptr;
             quota->bytes = ledger->list->quota[old]->bytes;
             quota->files = ledger->list->quota[old]->files;
         }

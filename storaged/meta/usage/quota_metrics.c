@@ -14,7 +14,7 @@ static void write_largest(const Gabion__ListQuotasReply *figures, FILE *page)
 
     metric_begin(page, name, METRIC_GAUGE,
                  "File data below each of the largest directories of the root");
-    for (size_t i = 0; figures != NULL && i < figures->n_largest; i++) {
+    for (size_t i = 0; figures != nullptr && i < figures->n_largest; i++) {
         char id[24];
 
         (void)snprintf(id, sizeof id, "%" PRIu64,
@@ -57,7 +57,7 @@ void quota_metrics_write(const Gabion__ListQuotasReply *figures, FILE *page)
     write_largest(figures, page);
     for (size_t i = 0; i < sizeof columns / sizeof *columns; i++) {
         metric_begin(page, columns[i][0], METRIC_GAUGE, columns[i][1]);
-        for (size_t j = 0; figures != NULL && j < figures->n_quota; j++) {
+        for (size_t j = 0; figures != nullptr && j < figures->n_quota; j++) {
             write_quota(figures->quota[j], columns[i][0], i, page);
         }
     }

@@ -91,13 +91,13 @@ static int load_locked(struct quota_service *service)
         return term == 0 ? -EREMCHG : 0;
     }
     list = meta_reply_copy(&empty.base);
-    if (list == NULL) {
+    if (list == nullptr) {
         return -ENOMEM;
     }
     rc = usage_read_shard(service->job.shard, usage_read_quotas,
-                          &(struct usage_exchange){ NULL, list });
+                          &(struct usage_exchange){ nullptr, list });
     if (rc != 0) {
-        gabion__list_quotas_reply__free_unpacked(list, NULL);
+        gabion__list_quotas_reply__free_unpacked(list, nullptr);
         return rc;
     }
     if (term != service->term) {
@@ -143,7 +143,7 @@ static void flush_shards(struct usage_client *client)
         for (uint32_t shard = 0; shard < client->map->n_shards; shard++) {
             Gabion__ChangeUsageReply reply;
 
-            if (usage_client_change(client, shard, NULL, &reply) == 0 &&
+            if (usage_client_change(client, shard, nullptr, &reply) == 0 &&
                 reply.n_deliveries != n_deliveries[shard]) {
                 n_deliveries[shard] = reply.n_deliveries;
                 is_quiet = false;
@@ -170,7 +170,7 @@ static void add_to(struct reading *reading,
     struct usage_total *total =
         SEARCH(reading->totals, reading->n, by_ino, .ino = key);
 
-    if (total != NULL) {
+    if (total != nullptr) {
         total->used = quota_add(
             total->used, (struct quota_amount){ owner->bytes, owner->files });
     }
@@ -178,7 +178,7 @@ static void add_to(struct reading *reading,
 
 static int read_owners(struct usage_client *client, struct reading *reading)
 {
-    Gabion__UsageReply *reply = NULL;
+    Gabion__UsageReply *reply = nullptr;
     uint64_t root = FILESYSTEM_ROOT;
     int rc = usage_client_read(
         client, 0,
@@ -196,7 +196,7 @@ static int read_owners(struct usage_client *client, struct reading *reading)
     for (size_t i = reading->n_directories; i < reading->n; i++) {
         reading->totals[i].is_known = rc == 0;
     }
-    gabion__usage_reply__free_unpacked(reply, NULL);
+    gabion__usage_reply__free_unpacked(reply, nullptr);
     return rc;
 }
 
@@ -210,8 +210,8 @@ static int begin_reading(struct quota_service *service, struct reading *reading)
     }
     reading->totals = calloc(ledger->n + 1, sizeof *reading->totals);
     reading->term = service->term;
-    reading->measures = ledger->wants_measurement && reading->totals != NULL;
-    for (; reading->totals != NULL && reading->n < ledger->n; reading->n++) {
+    reading->measures = ledger->wants_measurement && reading->totals != nullptr;
+    for (; reading->totals != nullptr && reading->n < ledger->n; reading->n++) {
         reading->totals[reading->n].ino = ledger->keys[reading->n];
         reading->n_directories +=
             quota_key_is_directory(ledger->keys[reading->n]);
@@ -221,7 +221,7 @@ static int begin_reading(struct quota_service *service, struct reading *reading)
         service->begun++;
     }
     leave(service);
-    return reading->totals != NULL ? 0 : -ENOMEM;
+    return reading->totals != nullptr ? 0 : -ENOMEM;
 }
 
 static void end_reading(struct quota_service *service,
@@ -265,7 +265,7 @@ static int read_quotas(struct quota_service *service)
 static void read_largest(struct quota_service *service)
 {
     int64_t begin_ms = clock_mono_ms();
-    struct usage_total *largest = NULL;
+    struct usage_total *largest = nullptr;
     size_t n = 0;
 
     if (begin_ms < service->largest_due_ms ||
@@ -389,12 +389,12 @@ int quota_service_allow(struct quota_service *service, struct rpc_request *rpc)
     }
     allowances = calloc(request->n_claim + 1, sizeof *allowances);
     reply.allowance = calloc(request->n_claim + 1, sizeof(Gabion__Allowance *));
-    rc = allowances != NULL && reply.allowance != NULL ? enter(service)
-                                                       : -ENOMEM;
+    rc = allowances != nullptr && reply.allowance != nullptr ? enter(service)
+                                                             : -ENOMEM;
     if (rc == 0) {
         rc = allow_locked(service, request, allowances, &reply);
         if (rc == 0) {
-            rpc_reply(rpc, &reply.base, NULL, 0, 0);
+            rpc_reply(rpc, &reply.base, nullptr, 0, 0);
         }
         leave(service);
     }
@@ -429,7 +429,7 @@ static Gabion__ListQuotasReply *figures_locked(struct quota_service *service)
 
 Gabion__ListQuotasReply *quota_service_figures(struct quota_service *service)
 {
-    Gabion__ListQuotasReply *figures = NULL;
+    Gabion__ListQuotasReply *figures = nullptr;
 
     if (enter(service) == 0) {
         figures = figures_locked(service);
@@ -474,13 +474,13 @@ static void confine_figures(const struct quota_service *service,
             confine_quota(&visibility, reply->quota[i])) {
             reply->quota[n++] = reply->quota[i];
         } else {
-            gabion__quota__free_unpacked(reply->quota[i], NULL);
+            gabion__quota__free_unpacked(reply->quota[i], nullptr);
         }
     }
     reply->n_quota = n;
     while (visibility.is_confined && reply->n_largest > 0) {
         gabion__directory_usage__free_unpacked(
-            reply->largest[--reply->n_largest], NULL);
+            reply->largest[--reply->n_largest], nullptr);
     }
     cluster_map_unref(map);
 }
@@ -500,14 +500,14 @@ int quota_service_list(struct quota_service *service, struct rpc_request *rpc)
     is_measured = request->measures && redeem_locked(service, &ticket);
     reply = figures_locked(service);
     leave(service);
-    if (reply == NULL) {
+    if (reply == nullptr) {
         return -ENOMEM;
     }
     confine_figures(service, rpc, reply);
     reply->ticket = ticket;
     reply->is_measured = is_measured;
-    rpc_reply(rpc, &reply->base, NULL, 0, 0);
-    gabion__list_quotas_reply__free_unpacked(reply, NULL);
+    rpc_reply(rpc, &reply->base, nullptr, 0, 0);
+    gabion__list_quotas_reply__free_unpacked(reply, nullptr);
     return 0;
 }
 
@@ -515,7 +515,7 @@ static void sweep_if_new(struct quota_service *service,
                          const Gabion__Quota *quota)
 {
     const struct quota_ledger *ledger = &service->ledger;
-    uint64_t *keys = NULL;
+    uint64_t *keys = nullptr;
     size_t n;
 
     if (enter(service) != 0) {
@@ -526,11 +526,11 @@ static void sweep_if_new(struct quota_service *service,
         quota_ledger_find(ledger, quota_key(quota->kind, quota->id)) == n) {
         keys = calloc(n, sizeof *keys);
     }
-    if (keys != NULL) {
+    if (keys != nullptr) {
         memcpy(keys, ledger->keys, n * sizeof *keys);
     }
     leave(service);
-    if (keys != NULL) {
+    if (keys != nullptr) {
         quota_sweep(&service->job, keys, n, &service->swept);
         free(keys);
         (void)pthread_mutex_lock(&service->job.lock);

@@ -31,7 +31,7 @@ static bool is_absent(const struct sweep *sweep,
                   .shard = sweep->map->slot_shard[ino_slot(ino)],
                   .deadline_ms = sweep->deadline_ms);
 
-    return CALL_GET_ATTR(leader, NULL, .ino = ino, .snapshot = snapshot) ==
+    return CALL_GET_ATTR(leader, nullptr, .ino = ino, .snapshot = snapshot) ==
            -ENOENT;
 }
 
@@ -52,7 +52,7 @@ static bool may_return(struct sweep *sweep, uint64_t ino)
                                             .timeout_ms = SWEEP_MS };
     struct errmsg msg = { "" };
 
-    if (sweep->snapshots == NULL &&
+    if (sweep->snapshots == nullptr &&
         snapshot_client_list(&client, false, &sweep->snapshots, &msg) != 0) {
         return true;
     }

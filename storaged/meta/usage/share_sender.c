@@ -58,7 +58,7 @@ static void add_dirty(struct round *round,
 static int read_dirty(struct usage_view *view, void *argument)
 {
     struct round *round = argument;
-    sqlite3_stmt *rows = NULL;
+    sqlite3_stmt *rows = nullptr;
     int rc = usage_sql_bind(&view->sql, USAGE_SHARE_DIRTY,
                             USAGE_VALUES(INT64_MAX), &rows);
 
@@ -150,7 +150,7 @@ static int overtake_lost_eras(struct round *round)
         rc = host->query(host->context, i, &request, &reply);
         if (rc == 0) {
             op.era = MAX(op.era, reply->era);
-            gabion__usage_reply__free_unpacked(reply, NULL);
+            gabion__usage_reply__free_unpacked(reply, nullptr);
         }
     }
     if (rc != 0 || op.era <= round->position.era) {
@@ -188,7 +188,7 @@ int share_sender_run(const struct usage_host *host, uint64_t *n_deliveries)
         .shares = malloc(host->rows_max * sizeof(Gabion__UsageShare)),
         .pointers = malloc(host->rows_max * sizeof(Gabion__UsageShare *)),
     };
-    int rc = round.shares != NULL && round.pointers != NULL ? 0 : -ENOMEM;
+    int rc = round.shares != nullptr && round.pointers != nullptr ? 0 : -ENOMEM;
 
     for (unsigned i = 0; rc == 0 && i < ROUNDS_MAX; i++) {
         rc = run_round(&round, n_deliveries);

@@ -27,7 +27,7 @@ static int run_query(struct meta_reader *reader,
 
 int usage_read(struct meta_reader *reader, usage_query *query, void *argument)
 {
-    return meta_reader_run(reader, run_query, NULL, &query, argument);
+    return meta_reader_run(reader, run_query, nullptr, &query, argument);
 }
 
 int usage_read_shard(struct shard *shard, usage_query *query, void *argument)
@@ -38,7 +38,7 @@ int usage_read_shard(struct shard *shard, usage_query *query, void *argument)
 int usage_read_position(struct usage_view *view,
                         struct usage_position *ret_position)
 {
-    Gabion__SlotState *state = NULL;
+    Gabion__SlotState *state = nullptr;
     int64_t counters[2];
     int rc =
         usage_sql_get(&view->sql, USAGE_COUNTERS, USAGE_VALUES(0), 2, counters);
@@ -55,7 +55,7 @@ int usage_read_position(struct usage_view *view,
         .moved = state->moved,
         .is_moving = state->phase != GABION__SLOT_PHASE__SLOTS_IDLE,
     };
-    gabion__slot_state__free_unpacked(state, NULL);
+    gabion__slot_state__free_unpacked(state, nullptr);
     return 0;
 }
 
@@ -75,7 +75,7 @@ static int add_owner(Gabion__DirectoryUsage *usage, sqlite3_stmt *row)
 {
     Gabion__OwnerUsage *owner = WIRE_ADD(usage, owner, owner_usage);
 
-    if (owner == NULL) {
+    if (owner == nullptr) {
         return -ENOMEM;
     }
     owner->uid = (uint32_t)(meta_sql_u64(row, 0) >> 32);
@@ -91,8 +91,8 @@ static int add_total(struct usage_view *view,
                      Gabion__UsageReply *reply)
 {
     Gabion__DirectoryUsage *usage = WIRE_ADD(reply, directory, directory_usage);
-    sqlite3_stmt *rows = NULL;
-    int rc = usage != NULL ? check_slot(view, ino) : -ENOMEM;
+    sqlite3_stmt *rows = nullptr;
+    int rc = usage != nullptr ? check_slot(view, ino) : -ENOMEM;
 
     if (rc != 0) {
         return rc;
@@ -112,7 +112,7 @@ static int add_child(Gabion__UsageReply *reply, sqlite3_stmt *entry)
 {
     Gabion__DirectoryUsage *child = WIRE_ADD(reply, child, directory_usage);
 
-    if (child == NULL) {
+    if (child == nullptr) {
         return -ENOMEM;
     }
     child->ino = meta_sql_u64(entry, 1);
@@ -125,7 +125,7 @@ static int add_children(struct usage_view *view,
 {
     const struct usage_values start = { { (int64_t)request->parent },
                                         &request->after };
-    sqlite3_stmt *rows = NULL;
+    sqlite3_stmt *rows = nullptr;
     size_t n_scanned = 0;
     int rc = check_slot(view, request->parent);
 
@@ -148,10 +148,10 @@ static int add_children(struct usage_view *view,
 /* Errors: -EINPROGRESS a step changes a name of its inode without stating it */
 static int check_intent(sqlite3_stmt *row)
 {
-    Gabion__TxnPrepare *prepare =
-        gabion__txn_prepare__unpack(NULL, (size_t)sqlite3_column_bytes(row, 0),
-                                    sqlite3_column_blob(row, 0));
-    int rc = prepare != NULL ? 0 : -ENOMEM;
+    Gabion__TxnPrepare *prepare = gabion__txn_prepare__unpack(
+        nullptr, (size_t)sqlite3_column_bytes(row, 0),
+        sqlite3_column_blob(row, 0));
+    int rc = prepare != nullptr ? 0 : -ENOMEM;
 
     for (size_t i = 0; rc == 0 && i < prepare->n_step; i++) {
         const Gabion__TxnStep *step = prepare->step[i];
@@ -162,13 +162,13 @@ static int check_intent(sqlite3_stmt *row)
             rc = -EINPROGRESS;
         }
     }
-    gabion__txn_prepare__free_unpacked(prepare, NULL);
+    gabion__txn_prepare__free_unpacked(prepare, nullptr);
     return rc;
 }
 
 static int read_stage(struct usage_view *view, Gabion__UsageStage *ret_stage)
 {
-    sqlite3_stmt *rows = NULL;
+    sqlite3_stmt *rows = nullptr;
     int64_t parent = 0;
     int rc =
         usage_sql_get(&view->sql, USAGE_PASS_GET, USAGE_VALUES(0), 1, &parent);
@@ -190,10 +190,10 @@ static int read_stage(struct usage_view *view, Gabion__UsageStage *ret_stage)
 static int audit(struct usage_view *view, Gabion__UsageReply *reply)
 {
     struct usage_position position = { 0 };
-    sqlite3_stmt *rows = NULL;
+    sqlite3_stmt *rows = nullptr;
     int64_t is_recovering = 0;
     int rc = usage_sql_get(&view->sql, USAGE_SHARE_DIRTY,
-                           USAGE_VALUES(INT64_MAX), 0, NULL);
+                           USAGE_VALUES(INT64_MAX), 0, nullptr);
 
     if (rc != -ENOENT) {
         return rc;
@@ -275,7 +275,7 @@ int usage_read_ancestors(struct usage_view *view, void *argument)
         return -ERR_SLOT_MOVED;
     }
     reply->ino = calloc(ANCESTORS_MAX, sizeof *reply->ino);
-    if (reply->ino == NULL) {
+    if (reply->ino == nullptr) {
         return -ENOMEM;
     }
     while (ino != META_ROOT_INO && meta_reader_owns(view->reader, ino) &&
@@ -297,14 +297,14 @@ int usage_read_quotas(struct usage_view *view, void *argument)
 {
     const struct usage_exchange *exchange = argument;
     Gabion__ListQuotasReply *reply = exchange->reply;
-    sqlite3_stmt *rows = NULL;
+    sqlite3_stmt *rows = nullptr;
     int rc =
         usage_sql_bind(&view->sql, USAGE_QUOTA_ALL, USAGE_VALUES(0), &rows);
 
     SQL_FOR_ROWS (rows, &rc) {
         Gabion__Quota *quota = WIRE_ADD(reply, quota, quota);
 
-        if (quota == NULL) {
+        if (quota == nullptr) {
             return -ENOMEM;
         }
         quota->kind = (Gabion__QuotaKind)meta_sql_u64(rows, 0);

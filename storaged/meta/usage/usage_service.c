@@ -51,7 +51,7 @@ static void refuse(const struct usage_service *service,
                    int rc)
 {
     if (rc != 0) {
-        meta_reply_result(rpc, service->job.shard, rc, NULL);
+        meta_reply_result(rpc, service->job.shard, rc, nullptr);
     }
 }
 
@@ -82,15 +82,15 @@ static int serve_read(const struct usage_service *service,
     ProtobufCMessage *reply = wire_new(rpc_request_method(rpc)->reply_type);
     int rc;
 
-    if (reply == NULL) {
+    if (reply == nullptr) {
         return -ENOMEM;
     }
     rc = usage_read_shard(service->job.shard, query,
                           &(struct usage_exchange){ message_of(rpc), reply });
     if (rc == 0) {
-        rpc_reply(rpc, reply, NULL, 0, 0);
+        rpc_reply(rpc, reply, nullptr, 0, 0);
     }
-    protobuf_c_message_free_unpacked(reply, NULL);
+    protobuf_c_message_free_unpacked(reply, nullptr);
     return rc;
 }
 
@@ -103,11 +103,11 @@ static int serve_change(const struct usage_service *service,
 
     gabion__change_usage_reply__init(&reply);
     access_log_change(rpc);
-    rc = request->op->quota != NULL && service->quotas != NULL
+    rc = request->op->quota != nullptr && service->quotas != nullptr
              ? quota_service_set(service->quotas, request->op, &reply.wait_ms)
              : run_op(service, request->op);
     if (rc == 0) {
-        rpc_reply(rpc, &reply.base, NULL, 0, 0);
+        rpc_reply(rpc, &reply.base, nullptr, 0, 0);
     }
     return rc;
 }
@@ -147,14 +147,14 @@ static int queue_change(struct usage_service *service, struct rpc_request *rpc)
     const Gabion__ChangeUsageRequest *request = message_of(rpc);
 
     return shard_job_enqueue(
-        request->op != NULL ? &service->receiver : &service->job, rpc);
+        request->op != nullptr ? &service->receiver : &service->job, rpc);
 }
 
 static int queue_quota(struct usage_service *service, struct rpc_request *rpc)
 {
     const Gabion__ChangeUsageRequest *request = message_of(rpc);
 
-    return request->op != NULL &&
+    return request->op != nullptr &&
                    request->op->action == GABION__USAGE_ACTION__USAGE_SET_QUOTA
                ? queue_change(service, rpc)
                : -EINVAL;
@@ -163,14 +163,15 @@ static int queue_quota(struct usage_service *service, struct rpc_request *rpc)
 static int serve_allowance(struct usage_service *service,
                            struct rpc_request *rpc)
 {
-    return service->quotas != NULL ? quota_service_allow(service->quotas, rpc)
-                                   : -EINVAL;
+    return service->quotas != nullptr
+               ? quota_service_allow(service->quotas, rpc)
+               : -EINVAL;
 }
 
 static int serve_quotas(struct usage_service *service, struct rpc_request *rpc)
 {
-    return service->quotas != NULL ? quota_service_list(service->quotas, rpc)
-                                   : -EINVAL;
+    return service->quotas != nullptr ? quota_service_list(service->quotas, rpc)
+                                      : -EINVAL;
 }
 
 /* A handler consumes the request unless it fails. */
@@ -188,13 +189,14 @@ void usage_service_serve(struct usage_service *service, struct rpc_request *rpc)
 
 bool usage_service_announce(struct usage_service *service)
 {
-    return service->quotas != NULL && quota_service_announce(service->quotas);
+    return service->quotas != nullptr &&
+           quota_service_announce(service->quotas);
 }
 
 Gabion__ListQuotasReply *usage_service_figures(struct usage_service *service)
 {
-    return service->quotas != NULL ? quota_service_figures(service->quotas)
-                                   : NULL;
+    return service->quotas != nullptr ? quota_service_figures(service->quotas)
+                                      : nullptr;
 }
 
 /* ------------------------------------------------------------------ sender */
@@ -214,7 +216,7 @@ static int host_change(void *context, uint32_t shard, Gabion__ChangeUsage *op)
 
     return shard == shard_number(service->job.shard)
                ? run_op(service, op)
-               : usage_client_change(&service->client, shard, op, NULL);
+               : usage_client_change(&service->client, shard, op, nullptr);
 }
 
 static int host_query(void *context,
@@ -239,7 +241,7 @@ static int send_shares(struct usage_service *service,
     reply.n_deliveries = service->n_deliveries;
     reply.error = shard_has_stepped_down(rc) ? EREMCHG : 0;
     for (size_t i = 0; i < n; i++) {
-        rpc_reply(flushes[i].rpc, &reply.base, NULL, 0, 0);
+        rpc_reply(flushes[i].rpc, &reply.base, nullptr, 0, 0);
     }
     return rc;
 }
@@ -300,7 +302,8 @@ void usage_service_wake(struct usage_service *service,
     }
     /* What reaches shard 0 has mostly arrived at the root. */
     for (size_t i = 0;
-         batch != NULL && service->quotas == NULL && i < batch->n_op; i++) {
+         batch != nullptr && service->quotas == nullptr && i < batch->n_op;
+         i++) {
         const Gabion__Op *op = batch->op[i];
 
         if (op->body_case == GABION__OP__BODY_CHANGE_USAGE &&
@@ -309,7 +312,7 @@ void usage_service_wake(struct usage_service *service,
         }
     }
     worker_wake_in(&service->job.worker, delay_ms);
-    if (service->quotas != NULL) {
+    if (service->quotas != nullptr) {
         quota_service_wake(service->quotas);
     }
 }

@@ -90,7 +90,7 @@ int raft_log_create(const char *path, uint64_t cluster, struct errmsg *msg)
         (long long)cluster);
     int rc;
 
-    if (sql == NULL) {
+    if (sql == nullptr) {
         return -ENOMEM;
     }
     rc = meta_create(path, "Raft log", sql, msg);
@@ -103,7 +103,7 @@ static int quick_check_row(void *context, int n, char **values, char **names)
     bool *is_good = context;
 
     (void)names;
-    *is_good = n == 1 && values[0] != NULL && strcmp(values[0], "ok") == 0;
+    *is_good = n == 1 && values[0] != nullptr && strcmp(values[0], "ok") == 0;
     return 0;
 }
 
@@ -130,7 +130,7 @@ static int check_store(struct raft_log *log,
     if (rc == 0 && format >= LOG_FORMAT_BASE && format <= LOG_FORMAT_REDO) {
         rc = meta_sql_errno(sqlite3_exec(log->sql.handle,
                                          "PRAGMA quick_check(1)",
-                                         quick_check_row, &is_good, NULL));
+                                         quick_check_row, &is_good, nullptr));
     }
     if (rc == 0 && format > LOG_FORMAT_REDO) {
         errmsg_set(msg,
@@ -200,11 +200,11 @@ int raft_log_open(const char *path,
         return rc;
     }
     log = calloc(1, sizeof *log);
-    if (log == NULL) {
+    if (log == nullptr) {
         return -ENOMEM;
     }
     log->path = strdup(path);
-    rc = log->path != NULL
+    rc = log->path != nullptr
              ? meta_sql_open(path, vfs, LOG_CACHE_KIB, &log->sql, msg)
              : -ENOMEM;
     if (rc == 0) {
@@ -224,7 +224,7 @@ int raft_log_open(const char *path,
     if (rc != 0) {
         rc = schema_classify(log->sql.handle, schema, rc);
         log->failed = true;
-        if (msg != NULL && msg->text[0] == '\0') {
+        if (msg != nullptr && msg->text[0] == '\0') {
             errmsg_set(msg, "cannot open the Raft log %s: %s", path,
                        err_text(rc));
         }
@@ -239,7 +239,7 @@ int raft_log_open(const char *path,
 
 void raft_log_close(struct raft_log *log)
 {
-    if (log == NULL) {
+    if (log == nullptr) {
         return;
     }
     log_close_redo(log);
@@ -375,7 +375,7 @@ static int write_parts(struct raft_log *log,
     if (rc == 0 && write->n_entries > 0) {
         rc = log_append(log, group, write->entries, write->n_entries);
     }
-    if (rc == 0 && write->snapshot != NULL) {
+    if (rc == 0 && write->snapshot != nullptr) {
         uint64_t drop_to =
             write->drop_to < INT64_MAX ? write->drop_to : INT64_MAX;
 
@@ -407,7 +407,7 @@ int raft_log_add(struct raft_log *log,
     int rc;
 
     assert(log->in_turn && saved->snapshot.index == 0);
-    log_record(log, group, NULL);
+    log_record(log, group, nullptr);
     if (log->failed) {
         return -EIO;
     }
@@ -430,7 +430,7 @@ int raft_log_remove(struct raft_log *log, uint32_t group)
     if (log->failed) {
         return -EIO;
     }
-    log_record(log, group, NULL);
+    log_record(log, group, nullptr);
     log->may_shrink = true;
     rc = run_with(log, LOG_ENTRY_DELETE_FROM, group, 0);
     if (rc == 0) {
@@ -452,7 +452,7 @@ int raft_log_renumber(struct raft_log *log,
     int rc;
 
     assert(log->in_turn);
-    log_record(log, group, NULL);
+    log_record(log, group, nullptr);
     rc = log->failed ? -EIO : get_number(log, LOG_REPLICA_GET, group, &id);
     if (rc == 0) {
         rc = run_with(log, LOG_REPLICA_DELETE, group, 0);

@@ -11,7 +11,7 @@
 int raft_log_groups(struct raft_log *log, uint32_t **ret_groups, size_t *ret_n)
 {
     sqlite3_stmt *statement = log_statement(log, LOG_REPLICA_ALL);
-    uint32_t *groups = NULL;
+    uint32_t *groups = nullptr;
     size_t n = 0;
     int rc = raft_log_has_failed(log) ? -EIO : 0;
 
@@ -52,7 +52,7 @@ static bool is_row_whole(sqlite3_stmt *statement,
         size = (size_t)sqlite3_column_bytes(statement, bytes_column);
         bytes = size > 0 ? sqlite3_column_blob(statement, bytes_column) : "";
     }
-    return bytes != NULL &&
+    return bytes != nullptr &&
            sqlite3_column_int64(statement, column) ==
                log_row_checksum(row, (size_t)column + 1, bytes, size);
 }
@@ -125,7 +125,7 @@ static int load_entry(sqlite3_stmt *statement,
     }
     entry.size = (uint32_t)size;
     entry.data = buf_new(size);
-    if (entry.data == NULL) {
+    if (entry.data == nullptr) {
         return -ENOMEM;
     }
     if (size > 0) {
@@ -156,7 +156,7 @@ static int load_entries(struct raft_log *log,
         }
         if (!keeps_data && entry.kind != ENTRY_CHANGE) {
             buf_unref(entry.data);
-            entry.data = NULL;
+            entry.data = nullptr;
         }
         saved->entries[saved->n_entries++] = entry;
     }
@@ -178,7 +178,7 @@ int raft_log_read(struct raft_log *log,
     meta_sql_bind(statement, SQL_VALUES(group, entry->index, entry->term));
     rc = meta_sql_row(statement);
     if (rc == 0) {
-        rc = load_entry(statement, group, &stored, NULL);
+        rc = load_entry(statement, group, &stored, nullptr);
         (void)sqlite3_reset(statement);
     }
     *ret_data = stored.data;

@@ -99,12 +99,12 @@ static bool open_redo(struct raft_log *log)
 
     assert(!log->in_turn);
     if (!log->may_open_redo || clock_mono_ms() < log->redo_retry_ms ||
-        (log->redo != NULL &&
+        (log->redo != nullptr &&
          (!log->is_salt_used || redo_log_is_in_place(log->redo)))) {
         return false;
     }
     redo_log_close(log->redo);
-    log->redo = NULL;
+    log->redo = nullptr;
     rc = redo_log_open(log->path, &log->redo);
     if (rc != 0) {
         log_warn("cannot open the redo log, metadata changes are slower "
@@ -122,7 +122,7 @@ static int put_new_salt(struct raft_log *log)
     uint64_t salt = random_id();
 
     assert(log->in_transaction);
-    log->salt = log->redo != NULL ? salt | 1 : 0;
+    log->salt = log->redo != nullptr ? salt | 1 : 0;
     meta_sql_bind(statement, SQL_VALUES(LOG_FORMAT_REDO, log->salt));
     return meta_sql_run(statement);
 }
@@ -144,7 +144,7 @@ static int commit_transaction(struct raft_log *log)
     }
     log->in_transaction = false;
     log->is_salt_used = false;
-    if (log->redo != NULL) {
+    if (log->redo != nullptr) {
         redo_log_restart(log->redo, log->salt);
     }
     return 0;
@@ -167,7 +167,7 @@ int raft_log_flush(struct raft_log *log)
 void log_close_redo(struct raft_log *log)
 {
     redo_log_close(log->redo);
-    log->redo = NULL;
+    log->redo = nullptr;
     log->may_open_redo = false;
     if (log->salt != 0 && !log->in_turn && !raft_log_has_failed(log) &&
         begin_transaction(log) == 0) {
@@ -190,7 +190,7 @@ int raft_log_begin(struct raft_log *log)
         return -EIO;
     }
     log->in_turn = true;
-    log->is_recorded = log->redo != NULL;
+    log->is_recorded = log->redo != nullptr;
     log->has_writes = false;
     return log_fail(log, begin_transaction(log));
 }
@@ -199,9 +199,9 @@ void log_record(struct raft_log *log,
                 uint32_t group,
                 const struct raft_write *write)
 {
-    assert(log->in_turn && (log->redo != NULL || !log->is_recorded));
-    if (write == NULL || write->has_vote || write->from != 0 ||
-        write->snapshot != NULL) {
+    assert(log->in_turn && (log->redo != nullptr || !log->is_recorded));
+    if (write == nullptr || write->has_vote || write->from != 0 ||
+        write->snapshot != nullptr) {
         log->is_recorded = false;
         return;
     }
@@ -259,7 +259,7 @@ static int replay_entry(struct raft_log *log,
                                 .term = le64toh(header.term),
                                 .kind = (enum entry_kind)le32toh(header.kind),
                                 .data = buf_new(data_size) };
-    if (entry.data == NULL) {
+    if (entry.data == nullptr) {
         return -ENOMEM;
     }
     memcpy(entry.data->data, *data + sizeof header, data_size);
@@ -290,7 +290,7 @@ int log_replay(struct raft_log *log)
                               " WHERE key = 'redo_salt'), 0)",
                               &salt);
 
-    assert(log->redo == NULL && !log->in_transaction);
+    assert(log->redo == nullptr && !log->in_transaction);
     if (rc != 0 || salt == 0) {
         return rc;
     }
@@ -308,8 +308,8 @@ int log_replay(struct raft_log *log)
 
 static int checkpoint(struct raft_log *log, int mode)
 {
-    int code =
-        sqlite3_wal_checkpoint_v2(log->sql.handle, NULL, mode, NULL, NULL);
+    int code = sqlite3_wal_checkpoint_v2(log->sql.handle, nullptr, mode,
+                                         nullptr, nullptr);
 
     assert(!log->in_transaction);
     if (code != SQLITE_OK) {
@@ -379,8 +379,8 @@ static int check_dropped(struct raft_log *log, const struct raft_purge *purge)
         purge->group, (unsigned long long)purge->index, purge->group,
         (unsigned long long)purge->index);
     int64_t is_dropped = 0;
-    int rc = query != NULL ? meta_sql_integer(&log->sql, query, &is_dropped)
-                           : -ENOMEM;
+    int rc = query != nullptr ? meta_sql_integer(&log->sql, query, &is_dropped)
+                              : -ENOMEM;
 
     sqlite3_free(query);
     return rc == 0 && purge->index > 0 && is_dropped == 0 ? -EAGAIN : rc;

@@ -18,9 +18,9 @@ static const uint8_t *take(struct reader *reader, size_t size)
 {
     const uint8_t *at = reader->data;
 
-    if (at == NULL || size > reader->size) {
-        reader->data = NULL;
-        return NULL;
+    if (at == nullptr || size > reader->size) {
+        reader->data = nullptr;
+        return nullptr;
     }
     reader->data += size;
     reader->size -= size;
@@ -31,7 +31,7 @@ static uint8_t take_byte(struct reader *reader)
 {
     const uint8_t *at = take(reader, 1);
 
-    return at != NULL ? *at : 0xff;
+    return at != nullptr ? *at : 0xff;
 }
 
 static uint64_t take_number(struct reader *reader)
@@ -39,7 +39,7 @@ static uint64_t take_number(struct reader *reader)
     const uint8_t *at = take(reader, 8);
     uint64_t value = 0;
 
-    if (at != NULL) {
+    if (at != nullptr) {
         memcpy(&value, at, sizeof value);
     }
     return le64toh(value);
@@ -49,15 +49,16 @@ static uint64_t take_number(struct reader *reader)
 static bool take_address(struct reader *reader, uint64_t id, uint32_t *ret_node)
 {
     char wanted[RAFT_ADDRESS_MAX];
-    const uint8_t *end =
-        reader->data != NULL ? memchr(reader->data, '\0', reader->size) : NULL;
+    const uint8_t *end = reader->data != nullptr
+                             ? memchr(reader->data, '\0', reader->size)
+                             : nullptr;
     const char *text =
-        end != NULL
+        end != nullptr
             ? (const char *)take(reader, (size_t)(end - reader->data) + 1)
-            : NULL;
+            : nullptr;
     uint64_t node = 0;
 
-    if (text == NULL) {
+    if (text == nullptr) {
         return false;
     }
     for (const char *c = text; *c >= '0' && *c <= '9' && node <= UINT32_MAX;
@@ -78,12 +79,12 @@ static bool take_member(struct reader *reader, struct raft_members *members)
     uint8_t role;
 
     member->id = take_number(reader);
-    if (member->id == 0 || raft_members_find(members, member->id) != NULL ||
+    if (member->id == 0 || raft_members_find(members, member->id) != nullptr ||
         !take_address(reader, member->id, &member->node)) {
         return false;
     }
     role = take_byte(reader);
-    if (reader->data == NULL || role > MEMBER_IDLE) {
+    if (reader->data == nullptr || role > MEMBER_IDLE) {
         return false;
     }
     member->role = (enum member_role)role;
@@ -103,7 +104,7 @@ int raft_members_decode(const void *bytes,
         return -EBADMSG;
     }
     n = take_number(&reader);
-    if (reader.data == NULL || n == 0 || n > RAFT_MEMBERS_MAX) {
+    if (reader.data == nullptr || n == 0 || n > RAFT_MEMBERS_MAX) {
         return -EBADMSG;
     }
     while (members.n < n) {
@@ -153,7 +154,7 @@ int raft_members_encode(const struct raft_members *members,
         *at++ = (uint8_t)member->role;
     }
     data = buf_new(((size_t)(at - bytes) + 7) & ~(size_t)7);
-    if (data == NULL) {
+    if (data == nullptr) {
         return -ENOMEM;
     }
     memcpy(data->data, bytes, data->size);
@@ -169,7 +170,7 @@ const struct raft_member *raft_members_find(const struct raft_members *members,
             return &members->member[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 size_t raft_members_voters(const struct raft_members *members)

@@ -131,7 +131,7 @@ int raft_saved_bootstrap(uint64_t replica,
         return -EINVAL;
     }
     saved.entries = calloc(1, sizeof *saved.entries);
-    if (saved.entries == NULL) {
+    if (saved.entries == nullptr) {
         return -ENOMEM;
     }
     saved.entries[0] =

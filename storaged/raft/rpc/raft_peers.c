@@ -106,7 +106,7 @@ static struct target *find_target(struct raft_peers *peers, uint32_t node)
 {
     struct target *target = peers->targets;
 
-    while (target != NULL && target->node != node) {
+    while (target != nullptr && target->node != node) {
         target = target->next;
     }
     return target;
@@ -114,7 +114,7 @@ static struct target *find_target(struct raft_peers *peers, uint32_t node)
 
 static void free_targets(struct target *target)
 {
-    while (target != NULL) {
+    while (target != nullptr) {
         struct target *next = target->next;
 
         rpc_stream_close(target->stream);
@@ -133,12 +133,12 @@ static int add_target_locked(struct raft_peers *peers,
     struct target *target = calloc(1, sizeof *target);
     int rc = -ENOMEM;
 
-    if (target != NULL) {
+    if (target != nullptr) {
         target->peers = peers;
         target->node = node->id;
         target->address = strdup(node->address);
     }
-    if (target != NULL && target->address != NULL) {
+    if (target != nullptr && target->address != nullptr) {
         config.context = target;
         rc = rpc_client_node(peers->config.client, node->id, node->address,
                              &config.peer);
@@ -162,16 +162,16 @@ static struct target *need_target_locked(struct raft_peers *peers, uint32_t id)
 {
     struct target *target = find_target(peers, id);
 
-    if (target == NULL && peers->large_map != NULL &&
+    if (target == nullptr && peers->large_map != nullptr &&
         id != peers->config.node) {
         const struct cluster_node *node =
             cluster_map_node(peers->large_map, id);
 
-        if (node != NULL && add_target_locked(peers, node) == 0) {
+        if (node != nullptr && add_target_locked(peers, node) == 0) {
             target = peers->targets;
         }
     }
-    if (target != NULL && peers->large_map != NULL) {
+    if (target != nullptr && peers->large_map != nullptr) {
         target->needed_ms = clock_mono_ms();
     }
     return target;
@@ -182,7 +182,7 @@ static void send_frame(struct raft_peers *peers,
                        Gabion__RaftMessage *const *messages,
                        size_t n)
 {
-    struct buf *frame = NULL;
+    struct buf *frame = nullptr;
     uint64_t n_dropped;
     int rc = raft_frame_pack(peers->config.cluster, messages, n, &frame);
 
@@ -223,7 +223,7 @@ void raft_peers_send(struct raft_peers *peers,
 
     LOCK_GUARD(&peers->out_lock);
     target = need_target_locked(peers, node);
-    while (target != NULL && !target->is_muted && n > 0) {
+    while (target != nullptr && !target->is_muted && n > 0) {
         size_t length = frame_length(messages, n);
 
         send_frame(peers, target, messages, length);
@@ -238,7 +238,7 @@ void raft_peers_mute(struct raft_peers *peers, uint32_t node, bool is_muted)
 
     LOCK_GUARD(&peers->out_lock);
     target = find_target(peers, node);
-    if (target != NULL) {
+    if (target != nullptr) {
         target->is_muted = is_muted;
     }
 }
@@ -248,7 +248,7 @@ static bool is_connected(const struct target *target)
 {
     struct rpc_stream_status status = { 0 };
 
-    if (target != NULL) {
+    if (target != nullptr) {
         rpc_stream_get_status(target->stream, &status);
     }
     return status.is_up;
@@ -262,16 +262,18 @@ bool raft_peers_is_up(struct raft_peers *peers, uint32_t node)
 
 bool raft_peers_seems_up(struct raft_peers *peers, uint32_t node)
 {
-    const struct cluster_node *listed = NULL;
+    const struct cluster_node *listed = nullptr;
     const struct target *target;
 
     LOCK_GUARD(&peers->out_lock);
     target = find_target(peers, node);
-    if (peers->large_map != NULL &&
-        (target == NULL || clock_mono_ms() < target->opened_ms + CONNECT_MS)) {
+    if (peers->large_map != nullptr &&
+        (target == nullptr ||
+         clock_mono_ms() < target->opened_ms + CONNECT_MS)) {
         listed = cluster_map_node(peers->large_map, node);
     }
-    return (listed != NULL && !listed->is_dead && listed->incarnation != 0) ||
+    return (listed != nullptr && !listed->is_dead &&
+            listed->incarnation != 0) ||
            is_connected(target);
 }
 
@@ -284,13 +286,13 @@ static struct target *take_obsolete(struct raft_peers *peers,
                                     bool trims)
 {
     struct target **link = &peers->targets;
-    struct target *obsolete = NULL;
+    struct target *obsolete = nullptr;
     struct target *target;
 
-    while ((target = *link) != NULL) {
+    while ((target = *link) != nullptr) {
         const struct cluster_node *node = cluster_map_node(map, target->node);
 
-        if (node != NULL && strcmp(target->address, node->address) == 0 &&
+        if (node != nullptr && strcmp(target->address, node->address) == 0 &&
             (!trims || target->is_permanent ||
              clock_mono_ms() < target->needed_ms + KEEP_MS)) {
             link = &target->next;
@@ -314,15 +316,15 @@ static int add_permanent_locked(struct raft_peers *peers,
     for (size_t i = 0; i < map->n_nodes; i++) {
         const struct cluster_node *node = &map->nodes[i];
 
-        if ((is_partner[i] || peers->large_map == NULL) &&
+        if ((is_partner[i] || peers->large_map == nullptr) &&
             node->id != peers->config.node &&
-            find_target(peers, node->id) == NULL) {
+            find_target(peers, node->id) == nullptr) {
             int error = add_target_locked(peers, node);
 
             rc = rc != 0 ? rc : error;
         }
     }
-    for (struct target *target = peers->targets; target != NULL;
+    for (struct target *target = peers->targets; target != nullptr;
          target = target->next) {
         target->is_permanent =
             is_partner[cluster_map_node(map, target->node) - map->nodes];
@@ -336,7 +338,7 @@ static int set_map_locked(struct raft_peers *peers, struct cluster_map *map)
 
     (void)pthread_mutex_lock(&peers->out_lock);
     cluster_map_unref(peers->large_map);
-    peers->large_map = topology_is_large(map) ? cluster_map_ref(map) : NULL;
+    peers->large_map = topology_is_large(map) ? cluster_map_ref(map) : nullptr;
     obsolete = take_obsolete(peers, map, false);
     (void)pthread_mutex_unlock(&peers->out_lock);
     free_targets(obsolete);
@@ -352,11 +354,11 @@ int raft_peers_set_map(struct raft_peers *peers, struct cluster_map *map)
 
 void raft_peers_trim(struct raft_peers *peers)
 {
-    struct target *unused = NULL;
+    struct target *unused = nullptr;
 
     LOCK_GUARD(&peers->map_lock);
     (void)pthread_mutex_lock(&peers->out_lock);
-    if (peers->large_map != NULL) {
+    if (peers->large_map != nullptr) {
         unused = take_obsolete(peers, peers->large_map, true);
     }
     (void)pthread_mutex_unlock(&peers->out_lock);
@@ -369,7 +371,7 @@ static int on_opened(void *context, void **ret_state)
 {
     struct incoming_stream *stream = calloc(1, sizeof *stream);
 
-    if (stream == NULL) {
+    if (stream == nullptr) {
         return -ENOMEM;
     }
     stream->peers = context;
@@ -382,12 +384,12 @@ static struct sender *get_sender_locked(struct raft_peers *peers, uint32_t node)
 {
     struct sender *sender = peers->senders;
 
-    while (sender != NULL && sender->node != node) {
+    while (sender != nullptr && sender->node != node) {
         sender = sender->next;
     }
-    if (sender == NULL && peers->n_senders < SENDERS_MAX) {
+    if (sender == nullptr && peers->n_senders < SENDERS_MAX) {
         sender = calloc(1, sizeof *sender);
-        if (sender != NULL) {
+        if (sender != nullptr) {
             sender->node = node;
             sender->next = peers->senders;
             peers->senders = sender;
@@ -412,7 +414,7 @@ static int announce_locked(struct incoming_stream *stream,
         return -EAGAIN;
     }
     sender = get_sender_locked(peers, opening->from_node);
-    if (sender == NULL || is_older(opening->stream, sender)) {
+    if (sender == nullptr || is_older(opening->stream, sender)) {
         return -EAGAIN;
     }
     sender->number = opening->stream;
@@ -462,7 +464,7 @@ static int receive_frame(struct incoming_stream *stream,
 {
     struct raft_peers *peers = stream->peers;
     struct sender *sender = stream->sender;
-    Gabion__RaftFrame *frame = NULL;
+    Gabion__RaftFrame *frame = nullptr;
     int rc = raft_frame_unpack(data, size, peers->config.cluster, &frame, msg);
 
     if (rc == 0) {
@@ -474,11 +476,11 @@ static int receive_frame(struct incoming_stream *stream,
             rc = -EAGAIN;
         } else {
             peers->config.receive(peers->config.context, frame);
-            frame = NULL;
+            frame = nullptr;
         }
         (void)pthread_mutex_unlock(&peers->in_lock);
     }
-    gabion__raft_frame__free_unpacked(frame, NULL);
+    gabion__raft_frame__free_unpacked(frame, nullptr);
     return rc;
 }
 
@@ -491,7 +493,7 @@ static void log_refusal(struct raft_peers *peers,
     if (log_limit_allow(&peers->garbage, LOG_PERIOD_MS, &n_dropped) == 0) {
         return;
     }
-    if (sender == NULL) {
+    if (sender == nullptr) {
         log_warn("raft stream refused reason=\"%s\" more=%" PRIu64, reason,
                  n_dropped);
     } else {
@@ -505,8 +507,9 @@ static int on_frame(void *state, const uint8_t *data, size_t size)
 {
     struct incoming_stream *stream = state;
     struct errmsg msg = { "" };
-    int rc = stream->sender == NULL ? receive_opening(stream, data, size, &msg)
-                                    : receive_frame(stream, data, size, &msg);
+    int rc = stream->sender == nullptr
+                 ? receive_opening(stream, data, size, &msg)
+                 : receive_frame(stream, data, size, &msg);
 
     /* A superseded stream is normal, and is refused without a message. */
     if (rc != 0 && msg.text[0] != '\0') {
@@ -520,8 +523,8 @@ static void on_closed(void *state)
     struct incoming_stream *stream = state;
 
     (void)pthread_mutex_lock(&stream->peers->in_lock);
-    if (stream->sender != NULL && stream->sender->newest == stream) {
-        stream->sender->newest = NULL;
+    if (stream->sender != nullptr && stream->sender->newest == stream) {
+        stream->sender->newest = nullptr;
     }
     (void)pthread_mutex_unlock(&stream->peers->in_lock);
     free(stream);
@@ -551,7 +554,7 @@ int raft_peers_new(const struct raft_peers_config *config,
     struct raft_peers *peers = calloc(1, sizeof *peers);
     int rc;
 
-    if (peers == NULL) {
+    if (peers == nullptr) {
         return -ENOMEM;
     }
     peers->config = *config;
@@ -561,9 +564,9 @@ int raft_peers_new(const struct raft_peers_config *config,
         free(peers);
         return rc;
     }
-    (void)pthread_mutex_init(&peers->map_lock, NULL);
-    (void)pthread_mutex_init(&peers->out_lock, NULL);
-    (void)pthread_mutex_init(&peers->in_lock, NULL);
+    (void)pthread_mutex_init(&peers->map_lock, nullptr);
+    (void)pthread_mutex_init(&peers->out_lock, nullptr);
+    (void)pthread_mutex_init(&peers->in_lock, nullptr);
     *ret_peers = peers;
     return 0;
 }
@@ -580,27 +583,27 @@ void raft_peers_stop(struct raft_peers *peers)
     (void)pthread_mutex_unlock(&peers->in_lock);
     (void)pthread_mutex_lock(&peers->out_lock);
     targets = peers->targets;
-    peers->targets = NULL;
+    peers->targets = nullptr;
     cluster_map_unref(peers->large_map);
-    peers->large_map = NULL;
+    peers->large_map = nullptr;
     (void)pthread_mutex_unlock(&peers->out_lock);
     free_targets(targets);
     rpc_streams_free(peers->streams);
-    peers->streams = NULL;
+    peers->streams = nullptr;
 }
 
 void raft_peers_free(struct raft_peers *peers)
 {
     struct sender *sender;
 
-    if (peers == NULL) {
+    if (peers == nullptr) {
         return;
     }
-    if (peers->streams != NULL) {
+    if (peers->streams != nullptr) {
         raft_peers_stop(peers);
     }
-    while ((sender = peers->senders) != NULL) {
-        assert(sender->newest == NULL);
+    while ((sender = peers->senders) != nullptr) {
+        assert(sender->newest == nullptr);
         peers->senders = sender->next;
         free(sender);
     }

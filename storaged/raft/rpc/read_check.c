@@ -95,7 +95,7 @@ struct results {
 
 static void results_init(struct results *results)
 {
-    results->first = NULL;
+    results->first = nullptr;
     results->end = &results->first;
 }
 
@@ -108,10 +108,10 @@ static void complete_locked(struct read_check *check,
     struct read_request *request = *place;
 
     *place = request->next;
-    if (request->next == NULL) {
+    if (request->next == nullptr) {
         check->waiting_end = place;
     }
-    request->next = NULL;
+    request->next = nullptr;
     request->rc = rc;
     *results->end = request;
     results->end = &request->next;
@@ -133,7 +133,7 @@ static void run_ready(const struct read_check *check, struct results *results)
 {
     struct read_request *request = results->first;
 
-    while (request != NULL) {
+    while (request != nullptr) {
         struct read_request *next = request->next;
 
         if (request->rc == 0 && !still_leads(check, request)) {
@@ -162,12 +162,12 @@ static struct node *find_node_locked(struct read_check *check, uint32_t id)
 {
     struct node *node = check->nodes;
 
-    while (node != NULL && node->id != id) {
+    while (node != nullptr && node->id != id) {
         node = node->next;
     }
-    if (node == NULL) {
+    if (node == nullptr) {
         node = calloc(1, sizeof *node);
-        if (node != NULL) {
+        if (node != nullptr) {
             node->check = check;
             node->id = id;
             node->next = check->nodes;
@@ -183,7 +183,7 @@ static uint64_t rank(const struct read_check *check, const struct node *node)
     const struct rpc_peer *peer =
         check->config.peer(check->config.peer_context, node->id);
     uint64_t trouble =
-        (peer == NULL || !rpc_peer_is_up(peer) ? 2u : 0u) + node->is_slow;
+        (peer == nullptr || !rpc_peer_is_up(peer) ? 2u : 0u) + node->is_slow;
 
     return trouble << 32 | (uint32_t)(node->id - check->config.node);
 }
@@ -192,7 +192,7 @@ static uint64_t rank(const struct read_check *check, const struct node *node)
 static bool choose_one_locked(struct read_check *check,
                               struct read_request *request)
 {
-    struct node *best = NULL;
+    struct node *best = nullptr;
     uint64_t best_rank = UINT64_MAX;
     size_t best_index = 0;
 
@@ -204,14 +204,14 @@ static bool choose_one_locked(struct read_check *check,
             continue;
         }
         node = find_node_locked(check, request->view.voters[i].node);
-        node_rank = node != NULL ? rank(check, node) : UINT64_MAX;
+        node_rank = node != nullptr ? rank(check, node) : UINT64_MAX;
         if (node_rank < best_rank) {
             best = node;
             best_rank = node_rank;
             best_index = i;
         }
     }
-    if (best == NULL) {
+    if (best == nullptr) {
         return false;
     }
     best->is_wanted = true;
@@ -282,7 +282,7 @@ static void collect_groups_locked(const struct read_check *check,
     size_t place;
 
     node->n_groups = 0;
-    for (; request != NULL && node->n_groups < TERM_CHECK_GROUPS_MAX;
+    for (; request != nullptr && node->n_groups < TERM_CHECK_GROUPS_MAX;
          request = request->next) {
         if (find_voter(request, node->id) < request->view.n_voters &&
             !has_group(node, request->group, &place)) {
@@ -302,7 +302,7 @@ static int send_locked(struct read_check *check, struct node *node)
         check->config.peer(check->config.peer_context, node->id);
     Gabion__TermCheckRequest request;
 
-    if (peer == NULL) {
+    if (peer == nullptr) {
         return -EHOSTUNREACH;
     }
     request =
@@ -353,7 +353,7 @@ static void query_wanted_locked(struct read_check *check)
 {
     int64_t now_ms = clock_mono_ms();
 
-    for (struct node *node = check->nodes; node != NULL && check->is_running;
+    for (struct node *node = check->nodes; node != nullptr && check->is_running;
          node = node->next) {
         if (is_due(node, now_ms)) {
             query_locked(check, node);
@@ -411,12 +411,12 @@ static bool take_reply_locked(struct read_check *check,
         !has_group(node, request->group, &group)) {
         node->is_wanted |= (request->chosen & bit(i)) != 0;
         /* Otherwise the timeout would have to cover two round trips. */
-        if (reply != NULL && request->serial > node->sent_serial) {
+        if (reply != nullptr && request->serial > node->sent_serial) {
             request->submitted_ms = clock_mono_ms();
         }
         return false;
     }
-    if (reply == NULL) {
+    if (reply == nullptr) {
         request->chosen &= (uint16_t)~bit(i);
     } else if (count_reply(request, i, reply->replica[group],
                            reply->term[group], &rc)) {
@@ -434,13 +434,13 @@ static const Gabion__TermCheckReply *valid_reply(const struct node *node)
     struct errmsg msg = { "" };
 
     if (node->call.rc != 0) {
-        return NULL;
+        return nullptr;
     }
     if (validate_term_check_reply(reply, node->n_groups, &msg) != 0 ||
         reply->error != 0) {
         log_debug("term check refused node=%u error=%d detail=\"%s\"",
                   (unsigned)node->id, (int)reply->error, msg.text);
-        return NULL;
+        return nullptr;
     }
     return reply;
 }
@@ -458,10 +458,10 @@ static void on_reply(struct rpc_call *call)
     (void)pthread_mutex_lock(&check->lock);
     node->is_in_flight = false;
     node->is_slow = false;
-    if (reply == NULL) {
+    if (reply == nullptr) {
         note_failure(node);
     }
-    while (*place != NULL) {
+    while (*place != nullptr) {
         if (!take_reply_locked(check, node, reply, place, &results)) {
             place = &(*place)->next;
         }
@@ -483,11 +483,11 @@ static void check_timeouts_locked(struct read_check *check,
     int64_t timeout_ms = check->config.timeout_ms +
                          INT64_C(2) * *rpc_client_round_trip(check->config.rpc);
 
-    for (struct node *node = check->nodes; node != NULL; node = node->next) {
+    for (struct node *node = check->nodes; node != nullptr; node = node->next) {
         node->is_slow |= node->is_in_flight &&
                          now_ms - node->sent_ms >= check->config.fallback_ms;
     }
-    while (*place != NULL) {
+    while (*place != nullptr) {
         struct read_request *request = *place;
 
         if (now_ms - request->submitted_ms >= timeout_ms) {
@@ -512,7 +512,7 @@ static int64_t watch_reads(void *context)
     results_init(&results);
     (void)pthread_mutex_lock(&check->lock);
     check_timeouts_locked(check, &results);
-    check->n_idle = check->waiting == NULL ? check->n_idle + 1 : 0;
+    check->n_idle = check->waiting == nullptr ? check->n_idle + 1 : 0;
     sleeps = check->n_idle >= IDLE_ROUNDS;
     (void)pthread_mutex_unlock(&check->lock);
     run_ready(check, &results);
@@ -555,7 +555,7 @@ void read_check_submit(struct read_check *check, struct read_request *request)
     int rc =
         check->config.view(check->config.view_context, request->group, view);
 
-    request->next = NULL;
+    request->next = nullptr;
     request->chosen = 0;
     request->replied = 0;
     request->n_confirmed = 0;
@@ -621,7 +621,7 @@ static void handle_term_check(struct rpc_request *rpc, void *context)
         reply.term = terms;
         answer(check, request, &reply);
     }
-    rpc_reply(rpc, &reply.base, NULL, 0, 0);
+    rpc_reply(rpc, &reply.base, nullptr, 0, 0);
 }
 
 /* ---------------------------------------------------------------- life cycle
@@ -632,7 +632,7 @@ int read_check_new(const struct read_check_config *config,
 {
     struct read_check *check = calloc(1, sizeof *check);
 
-    if (check == NULL) {
+    if (check == nullptr) {
         return -ENOMEM;
     }
     check->config = *config;
@@ -643,7 +643,7 @@ int read_check_new(const struct read_check_config *config,
         check->config.timeout_ms = READ_CHECK_TIMEOUT_MS;
     }
     check->waiting_end = &check->waiting;
-    (void)pthread_mutex_init(&check->lock, NULL);
+    (void)pthread_mutex_init(&check->lock, nullptr);
     *ret_check = check;
     return 0;
 }
@@ -666,7 +666,7 @@ int read_check_start(struct read_check *check, struct rpc_server *server)
     (void)pthread_mutex_unlock(&check->lock);
     if (rc != 0) {
         rpc_queue_free(check->queue);
-        check->queue = NULL;
+        check->queue = nullptr;
     }
     return rc;
 }
@@ -680,7 +680,7 @@ void read_check_stop(struct read_check *check)
     (void)pthread_mutex_lock(&check->lock);
     was_running = check->is_running;
     check->is_running = false;
-    while (check->waiting != NULL) {
+    while (check->waiting != nullptr) {
         complete_locked(check, &check->waiting, -EREMCHG, &results);
     }
     (void)pthread_mutex_unlock(&check->lock);
@@ -688,7 +688,7 @@ void read_check_stop(struct read_check *check)
     if (was_running) {
         worker_stop(&check->worker);
         rpc_queue_free(check->queue);
-        check->queue = NULL;
+        check->queue = nullptr;
     }
 }
 
@@ -696,11 +696,11 @@ void read_check_free(struct read_check *check)
 {
     struct node *node;
 
-    if (check == NULL) {
+    if (check == nullptr) {
         return;
     }
     assert(!check->is_running);
-    while ((node = check->nodes) != NULL) {
+    while ((node = check->nodes) != nullptr) {
         check->nodes = node->next;
         free(node);
     }

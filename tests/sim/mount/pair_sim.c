@@ -145,7 +145,7 @@ static void complete_name(void *context, const char *name)
 
 bool pair_has_conflict(const char *path, char tag, size_t size)
 {
-    bool is_far = strchr(path, '/') != NULL;
+    bool is_far = strchr(path, '/') != nullptr;
     struct search search;
 
     (void)snprintf(search.path, sizeof search.path, "%s.conflict-", path);

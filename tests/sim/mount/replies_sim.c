@@ -70,7 +70,7 @@ int fuse_reply_write(fuse_req_t req, size_t count)
 int fuse_reply_buf(fuse_req_t req, const char *buf, size_t size)
 {
     req->data = malloc(size + 1);
-    assert(req->data != NULL);
+    assert(req->data != nullptr);
     memcpy(req->data, buf, size);
     req->size = size;
     return reply(req, 0);
@@ -78,17 +78,17 @@ int fuse_reply_buf(fuse_req_t req, const char *buf, size_t size)
 
 int fuse_reply_iov(fuse_req_t req, const struct iovec *iov, int count)
 {
-    req->data = NULL;
+    req->data = nullptr;
     req->size = 0;
     for (int i = 0; i < count; i++) {
         char *data = realloc(req->data, req->size + iov[i].iov_len + 1);
 
-        assert(data != NULL);
+        assert(data != nullptr);
         memcpy(data + req->size, iov[i].iov_base, iov[i].iov_len);
         req->data = data;
         req->size += iov[i].iov_len;
     }
-    return req->data != NULL ? reply(req, 0) : fuse_reply_buf(req, "", 0);
+    return req->data != nullptr ? reply(req, 0) : fuse_reply_buf(req, "", 0);
 }
 
 int fuse_lowlevel_notify_inval_inode(struct fuse_session *se,

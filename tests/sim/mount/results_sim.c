@@ -17,7 +17,7 @@ void results_sim_keep(struct results_sim *results,
     size_t size = gabion__op_result__get_packed_size(result);
     struct kept_result *kept = malloc(sizeof *kept + size);
 
-    assert(kept != NULL);
+    assert(kept != nullptr);
     *kept = (struct kept_result){ .next = results->first,
                                   .sequence = sequence,
                                   .size = size };
@@ -31,13 +31,13 @@ Gabion__OpResult *results_sim_repeat(const struct results_sim *results,
     const struct kept_result *kept = results->first;
     Gabion__OpResult *result;
 
-    while (kept != NULL && kept->sequence != sequence) {
+    while (kept != nullptr && kept->sequence != sequence) {
         kept = kept->next;
     }
-    if (kept == NULL) {
-        return NULL;
+    if (kept == nullptr) {
+        return nullptr;
     }
-    result = gabion__op_result__unpack(NULL, kept->size, kept->packed);
+    result = gabion__op_result__unpack(nullptr, kept->size, kept->packed);
     for (size_t i = 0; i < result->n_attr; i++) {
         result->attr[i]->is_shared = false;
     }
@@ -49,7 +49,7 @@ void results_sim_forget(struct results_sim *results, uint64_t acked)
     struct kept_result **link = &results->first;
 
     results->acked = acked > results->acked ? acked : results->acked;
-    while (*link != NULL) {
+    while (*link != nullptr) {
         struct kept_result *kept = *link;
 
         if (kept->sequence <= results->acked) {
@@ -65,8 +65,8 @@ bool results_sim_has_succeeded(const struct results_sim *results,
                                uint64_t sequence)
 {
     Gabion__OpResult *result = results_sim_repeat(results, sequence);
-    bool has = result != NULL && result->error == 0;
+    bool has = result != nullptr && result->error == 0;
 
-    gabion__op_result__free_unpacked(result, NULL);
+    gabion__op_result__free_unpacked(result, nullptr);
     return has;
 }

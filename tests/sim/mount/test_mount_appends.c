@@ -37,13 +37,13 @@ static void end(const char *expected)
     size_t size;
 
     OK(fs_append(CALLER(writer), ours, "!", 1));
-    OK(fs_close(ours, NULL, NULL));
+    OK(fs_close(ours, nullptr, nullptr));
     OK(fs_read(theirs, 0, found, sizeof found - 1, &size));
     for (size_t i = 0; i < size; i++) {
         found[i] = (char)(found[i] != '\0' ? found[i] : '.');
     }
     ck_assert_str_eq(found, expected);
-    OK(fs_close(theirs, NULL, NULL));
+    OK(fs_close(theirs, nullptr, nullptr));
     pair_end();
 }
 
@@ -127,11 +127,11 @@ START_TEST(a_slow_reply_splits_no_append)
 
     begin_in_mid_append();
     ck_assert(fs_append_begin_reply(ours));
-    OK(pthread_create(&thread, NULL, empty_file, NULL));
+    OK(pthread_create(&thread, nullptr, empty_file, nullptr));
     pair_wait_s(4);
     fs_append_end_reply(ours->client->appends);
     OK(fs_append(CALLER(writer), ours, "def", 3));
-    OK(pthread_join(thread, NULL));
+    OK(pthread_join(thread, nullptr));
     end("!");
 }
 END_TEST
@@ -151,9 +151,9 @@ START_TEST(a_cut_with_buffered_writes_lets_the_append_finish)
     begin_in_mid_append();
     OK(fs_write(CALLER(other), theirs, 0, "X", 1));
     ck_assert(file_store_has_buffered(pair_client(other)->files, ino));
-    OK(pthread_create(&thread, NULL, continue_append, NULL));
+    OK(pthread_create(&thread, nullptr, continue_append, nullptr));
     (_i == 0 ? truncate_to : zero_up_to)(4);
-    OK(pthread_join(thread, NULL));
+    OK(pthread_join(thread, nullptr));
     end(_i == 0 ? "Xbcd!" : "....ef!");
 }
 END_TEST

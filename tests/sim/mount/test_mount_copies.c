@@ -160,7 +160,7 @@ START_TEST(a_write_to_a_small_file_in_a_pack_is_inline)
     OK(mount_sim_find(writer, "a", &ino));
     OK(fs_open(caller, ino, O_WRONLY, &file));
     OK(fs_write(caller, file, SMALL, "more", 4));
-    OK(fs_close(file, NULL, NULL));
+    OK(fs_close(file, nullptr, nullptr));
     OK(pair_sync());
     ck_assert_uint_eq(sent.inline_size, 4);
     pair_end();
@@ -184,7 +184,7 @@ static size_t write_around_mkdir(uint64_t parent, unsigned number)
     n = sent.n_messages;
     OK(fs_write(&caller, made.file, 1, "2", 1));
     n = sent.n_messages - n;
-    OK(fs_close(made.file, NULL, NULL));
+    OK(fs_close(made.file, nullptr, nullptr));
     fs_forget(caller.client, made.entry.ino, 1);
     return n;
 }

@@ -56,14 +56,14 @@ static uint64_t *find_unwritten(uint64_t ino)
             return &seen.unwritten[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static void see_data(uint64_t ino)
 {
     uint64_t *file = find_unwritten(ino);
 
-    if (file != NULL) {
+    if (file != nullptr) {
         *file = seen.unwritten[--seen.n_unwritten];
     }
 }
@@ -79,7 +79,7 @@ static void see_name(const Gabion__Op *op, uint64_t directory)
 /* Returns the file that the op gives a name in another shard, or 0. */
 static uint64_t see(const Gabion__Op *op)
 {
-    seen.n_crossing += op->cross_shard != NULL;
+    seen.n_crossing += op->cross_shard != nullptr;
     switch (op->body_case) {
     case GABION__OP__BODY_CREATE:
         see_name(op, op->create->parent);
@@ -88,7 +88,7 @@ static uint64_t see(const Gabion__Op *op)
         return 0;
     case GABION__OP__BODY_LINK:
         see_name(op, op->link->parent);
-        return op->cross_shard != NULL ? op->link->ino : 0;
+        return op->cross_shard != nullptr ? op->link->ino : 0;
     case GABION__OP__BODY_UNLINK:
         see_name(op, op->unlink->parent);
         see_data(op->unlink->ino);
@@ -96,7 +96,7 @@ static uint64_t see(const Gabion__Op *op)
     case GABION__OP__BODY_RENAME:
         see_name(op, op->rename->parent);
         see_name(op, op->rename->new_parent);
-        return op->cross_shard != NULL ? op->rename->ino : 0;
+        return op->cross_shard != nullptr ? op->rename->ino : 0;
     case GABION__OP__BODY_COMMIT_WRITES:
         seen.n_crossing_at_commit = seen.n_crossing;
         for (size_t i = 0; i < op->commit_writes->n_file; i++) {
@@ -122,7 +122,7 @@ int __wrap_meta_client_submit(struct meta_client *client,
         named[i] = see(submission->ops[i]);
     }
     for (size_t i = 0; i < submission->n_ops; i++) {
-        seen.n_exposed += named[i] != 0 && find_unwritten(named[i]) != NULL;
+        seen.n_exposed += named[i] != 0 && find_unwritten(named[i]) != nullptr;
     }
     seen.n_messages++;
     return __real_meta_client_submit(client, submission, ret_reply);
@@ -401,7 +401,7 @@ START_TEST(a_lost_session_neither_loses_nor_repeats_ops)
     calls_sim_set_fault(client_of(mover)->meta, CALLS_SIM_PARTITION);
     thread_sim_sleep_ms(20000);
     shards_sim_keep();
-    calls_sim_set_fault(NULL, CALLS_SIM_NONE);
+    calls_sim_set_fault(nullptr, CALLS_SIM_NONE);
     thread_sim_sleep_ms(40000);
     ck_assert(_i == 0 ? seen.n_crossing == 2 : seen.n_crossing >= 4);
     check(other, path(1, file), file, 1);

@@ -82,7 +82,7 @@ static int set_attr(struct fd *fd, struct stat stat, int to_set, bool by_fd)
 {
     struct fuse_req req = mount_sim_begin(fd->mount);
 
-    ops_table.setattr(&req, fd->node, &stat, to_set, by_fd ? &fd->fi : NULL);
+    ops_table.setattr(&req, fd->node, &stat, to_set, by_fd ? &fd->fi : nullptr);
     return mount_sim_end(&req);
 }
 

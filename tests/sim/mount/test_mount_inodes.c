@@ -88,7 +88,7 @@ static uint64_t find(size_t mount, const char *path)
 
 static struct fs_file *open_file(size_t mount, const char *path, int flags)
 {
-    struct fs_file *file = NULL;
+    struct fs_file *file = nullptr;
 
     OK(fs_open(&callers[mount], find(mount, path), flags, &file));
     return file;
@@ -157,7 +157,7 @@ static void check_xattrs(size_t mount, uint64_t ino, const struct model *file)
         fs_getxattr(caller, ino, ACL_XATTR_ACCESS, value, ACL_SIZE, &length),
         file->has_acl ? 0 : -ENODATA);
     ck_assert(!file->has_acl || memcmp(value, file->acl, ACL_SIZE) == 0);
-    OK(fs_listxattr(caller, ino, NULL, 0, &length));
+    OK(fs_listxattr(caller, ino, nullptr, 0, &length));
     ck_assert_uint_eq(length, names_size);
 }
 
@@ -210,7 +210,7 @@ static void do_write(size_t mount, struct model *file)
            : fs_write(&callers[mount], handle, offset, file->data + offset,
                       length));
     OK(choose(8) == 0 ? fs_fsync(handle) : 0);
-    OK(fs_close(handle, NULL, NULL));
+    OK(fs_close(handle, nullptr, nullptr));
 }
 
 static void do_truncate(size_t mount, struct model *file)
@@ -230,7 +230,7 @@ static void do_allocate(size_t mount, struct model *file)
     size_t length = 1 + choose_offset();
 
     OK(fs_fallocate(&callers[mount], handle, mode, offset, length));
-    OK(fs_close(handle, NULL, NULL));
+    OK(fs_close(handle, nullptr, nullptr));
     memset(file->data + offset, 0, mode != 0 ? length : 0);
     resize(file, (mode & FALLOC_FL_KEEP_SIZE) != 0
                      ? file->size
@@ -292,7 +292,7 @@ static void do_acl(size_t mount, struct model *file)
 /* Each program's own directory has a default ACL. */
 static void create(size_t mount, struct model *file)
 {
-    OK(mount_sim_write(mounts[mount], file->path, true, false, NULL, 0));
+    OK(mount_sim_write(mounts[mount], file->path, true, false, nullptr, 0));
     resize(file, 0);
     memset(file->xattrs, 0, XATTRS);
     file->uid = 0;
@@ -349,7 +349,7 @@ static void *run_program(void *argument)
             thread_sim_sleep_ms((int64_t)choose(choose(4) == 0 ? 12000 : 900));
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* `argument` is the number of shards whose leaders die. */
@@ -364,7 +364,7 @@ static void *keep(void *argument)
             shards_sim_kill((uint32_t)choose(*n_shards), (int64_t)choose(2000));
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 START_TEST(programs_see_their_changes_on_all_mounts)
@@ -373,7 +373,7 @@ START_TEST(programs_see_their_changes_on_all_mounts)
     // NOLINTNEXTLINE(concurrency-mt-unsafe): no other thread runs yet
     const char *first = getenv("MOUNT_SIM_FIRST");
     uint64_t seed =
-        (first != NULL ? strtoull(first, NULL, 10) : 1) + (uint64_t)_i;
+        (first != nullptr ? strtoull(first, nullptr, 10) : 1) + (uint64_t)_i;
     uint32_t n_shards = 1 + (uint32_t)(seed % 2 * 2);
     size_t n = 1 + seed % PROGRAMS;
     pthread_t keeper;
@@ -382,20 +382,20 @@ START_TEST(programs_see_their_changes_on_all_mounts)
     /* Only the first simulated shard can store objects. */
     offset_max = (n_shards == 1 ? BYTES_MAX : FILE_INLINE_MAX) / 2;
     shards_sim_lose((unsigned)(seed % 5 * 4));
-    OK(pthread_create(&keeper, NULL, keep, &n_shards));
+    OK(pthread_create(&keeper, nullptr, keep, &n_shards));
     for (unsigned i = 0; i < n; i++) {
         programs[i] = (struct program){ .id = i, .mount = i % 2 };
-        OK(pthread_create(&programs[i].thread, NULL, run_program,
+        OK(pthread_create(&programs[i].thread, nullptr, run_program,
                           &programs[i]));
     }
     for (size_t i = 0; i < n; i++) {
-        OK(pthread_join(programs[i].thread, NULL));
+        OK(pthread_join(programs[i].thread, nullptr));
     }
     for (size_t i = 0; i < n * FILES * 2; i++) {
         check(i % 2, &programs[i / 2 / FILES].files[i / 2 % FILES]);
     }
     is_over = true;
-    OK(pthread_join(keeper, NULL));
+    OK(pthread_join(keeper, nullptr));
     end();
 }
 END_TEST
@@ -432,8 +432,8 @@ static void expect_text(size_t mount, const char *path, const char *text)
 
 static void *close_file(void *handle)
 {
-    OK(fs_close(handle, NULL, NULL));
-    return NULL;
+    OK(fs_close(handle, nullptr, nullptr));
+    return nullptr;
 }
 
 START_TEST(mounts_that_write_each_others_leased_files_do_not_deadlock)
@@ -453,10 +453,10 @@ START_TEST(mounts_that_write_each_others_leased_files_do_not_deadlock)
     lease(0, "g");
     lease(1, "f");
     for (size_t i = 0; i < 2; i++) {
-        OK(pthread_create(&threads[i], NULL, close_file, handles[i]));
+        OK(pthread_create(&threads[i], nullptr, close_file, handles[i]));
     }
     for (size_t i = 0; i < 2; i++) {
-        OK(pthread_join(threads[i], NULL));
+        OK(pthread_join(threads[i], nullptr));
     }
     expect_text(0, "g", "new");
     expect_text(1, "f", "new");
@@ -494,10 +494,10 @@ START_TEST(crossed_writers_neither_wait_nor_overtake)
         OK(mount_sim_chmod(mounts[1 - i % 2], paths[i % 2], 0600));
     }
     for (size_t i = 0; i < 2; i++) {
-        OK(pthread_create(&threads[i], NULL, close_file, handles[i]));
+        OK(pthread_create(&threads[i], nullptr, close_file, handles[i]));
     }
     for (size_t i = 0; i < 2; i++) {
-        OK(pthread_join(threads[i], NULL));
+        OK(pthread_join(threads[i], nullptr));
     }
     ck_assert_int_lt(thread_sim_now_ns() - since_ns, INT64_C(1500000000));
     expect_text(0, "g", "new");
@@ -516,7 +516,7 @@ START_TEST(a_write_through_an_old_handle_follows_a_deferred_truncation)
     lease(0, "f");
     set_attr(0, "f", (struct fs_setattr){ .valid = FS_SET_SIZE });
     OK(fs_write(&callers[1], handle, 0, "new", 3));
-    OK(fs_close(handle, NULL, NULL));
+    OK(fs_close(handle, nullptr, nullptr));
     expect_text(0, "f", "new");
     end();
 }
@@ -529,20 +529,20 @@ START_TEST(a_truncation_of_a_lost_session_spares_newer_data)
     pthread_t keeper;
 
     begin(1, 1);
-    OK(pthread_create(&keeper, NULL, keep, &n_troubled));
+    OK(pthread_create(&keeper, nullptr, keep, &n_troubled));
     make_file("f", "old text");
     lease(0, "f");
     handle = open_file(0, "f", O_WRONLY | O_TRUNC);
     calls_sim_set_fault(callers[0].client->meta, CALLS_SIM_PARTITION);
     OK(mount_sim_write(mounts[1], "f", false, true, (const uint8_t *)"new", 3));
-    calls_sim_set_fault(NULL, CALLS_SIM_NONE);
+    calls_sim_set_fault(nullptr, CALLS_SIM_NONE);
     thread_sim_sleep_ms(5000);
     ck_assert_int_eq(fs_fsync(handle), -EIO);
-    (void)!fs_close(handle, NULL, NULL);
+    (void)!fs_close(handle, nullptr, nullptr);
     expect_text(0, "f", "new");
     expect_text(1, "f", "new");
     is_over = true;
-    OK(pthread_join(keeper, NULL));
+    OK(pthread_join(keeper, nullptr));
     end();
 }
 END_TEST
@@ -559,30 +559,30 @@ START_TEST(a_replayed_mtime_does_not_hide_newer_data)
     pthread_t keeper;
 
     begin(1, 1);
-    OK(pthread_create(&keeper, NULL, keep, &n_troubled));
+    OK(pthread_create(&keeper, nullptr, keep, &n_troubled));
     make_file("f", "old text");
     thread_sim_sleep_ms(5000); /* the leases of that write end */
     if (_i == 1) {
         set_attr(1, "f", touch);
     }
-    handle = _i == 1 ? open_file(1, "f", O_WRONLY) : NULL;
+    handle = _i == 1 ? open_file(1, "f", O_WRONLY) : nullptr;
     lease(1, "f");
     calls_sim_set_fault(callers[1].client->meta, CALLS_SIM_PARTITION);
     set_attr(1, "f", touch);
-    handle = handle != NULL ? handle : open_file(1, "f", O_WRONLY);
+    handle = handle != nullptr ? handle : open_file(1, "f", O_WRONLY);
     thread_sim_sleep_ms(1200); /* the commit will wait for the op's reply */
     set_attr(1, "f", (struct fs_setattr){ .valid = FS_SET_SIZE });
     if (_i == 2) {
         set_attr(1, "f", touch);
     }
     OK(mount_sim_write(mounts[0], "f", false, true, (const uint8_t *)"new", 3));
-    calls_sim_set_fault(NULL, CALLS_SIM_NONE);
+    calls_sim_set_fault(nullptr, CALLS_SIM_NONE);
     thread_sim_sleep_ms(5000);
     expect_text(0, "f", "new");
     ck_assert_int_eq(fs_fsync(handle), -EIO);
-    (void)!fs_close(handle, NULL, NULL);
+    (void)!fs_close(handle, nullptr, nullptr);
     is_over = true;
-    OK(pthread_join(keeper, NULL));
+    OK(pthread_join(keeper, nullptr));
     end();
 }
 END_TEST
@@ -602,7 +602,7 @@ START_TEST(a_truncation_does_not_overtake_a_copy)
     set_attr(0, "d/log", (struct fs_setattr){ .valid = FS_SET_SIZE });
     ck_assert_uint_ge(log->file->order.since,
                       session_last_deferred(callers[0].client->session));
-    OK(fs_close(log, NULL, NULL));
+    OK(fs_close(log, nullptr, nullptr));
     expect_text(1, "d/log", "");
     expect_text(1, "d/copy", "older");
     end();
@@ -621,7 +621,7 @@ START_TEST(an_idle_lease_is_released)
     began_ns = thread_sim_now_ns();
     expect_text(1, "f", "text");
     ck_assert_int_lt(thread_sim_now_ns() - began_ns, INT64_C(4000000000));
-    calls_sim_set_fault(NULL, CALLS_SIM_NONE);
+    calls_sim_set_fault(nullptr, CALLS_SIM_NONE);
     end();
 }
 END_TEST
@@ -644,7 +644,7 @@ START_TEST(data_of_a_removed_leased_file_reaches_its_other_readers)
     OK(mount_sim_remove(mounts[0], "d/f", false));
     OK(fs_read(reader, 0, data, sizeof data - 1, &length));
     ck_assert_str_eq(data, "new");
-    OK(fs_close(reader, NULL, NULL));
+    OK(fs_close(reader, nullptr, nullptr));
     end();
 }
 END_TEST

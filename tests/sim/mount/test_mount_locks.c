@@ -74,7 +74,7 @@ static struct fs_file *begin(bool has_file_lease, struct fs_file **ret_theirs)
     mount_sim_forget_oldest(writer);
     OK(pair_put(writer, "far/first", 'n', 0));
     OK(pair_put(writer, "f", 'n', 0));
-    *ret_theirs = has_file_lease ? open_as(other, "/d/f") : NULL;
+    *ret_theirs = has_file_lease ? open_as(other, "/d/f") : nullptr;
     file = open_as(writer, "f");
     for (int i = 0; i < 3; i++) {
         (void)leases_acquire_inode(file->client->leases,
@@ -87,9 +87,9 @@ static struct fs_file *begin(bool has_file_lease, struct fs_file **ret_theirs)
 
 static void end(struct fs_file *ours, struct fs_file *theirs)
 {
-    OK(fs_close(ours, NULL, NULL));
+    OK(fs_close(ours, nullptr, nullptr));
     OK(set_lock(theirs, 1, F_WRLCK));
-    OK(fs_close(theirs, NULL, NULL));
+    OK(fs_close(theirs, nullptr, nullptr));
     pair_end();
 }
 
@@ -97,7 +97,7 @@ static const struct {
     int (*expose)(struct mount_sim *mount, const char *from, const char *to);
     const char *path;
 } ways[] = {
-    { NULL, "/d/f" },
+    { nullptr, "/d/f" },
     { mount_sim_rename, "/moved" },
     { mount_sim_link, "/linked" },
     { mount_sim_rename, "/d/far/moved" },
@@ -109,10 +109,10 @@ START_TEST(a_covered_lock_holds_however_the_file_is_reached)
     struct fs_file *theirs;
     struct fs_file *ours = begin(_i % 2 == 1, &theirs);
 
-    if (ways[_i / 2].expose != NULL) {
+    if (ways[_i / 2].expose != nullptr) {
         OK(ways[_i / 2].expose(writer, "f", ways[_i / 2].path));
     }
-    theirs = theirs != NULL ? theirs : open_as(other, ways[_i / 2].path);
+    theirs = theirs != nullptr ? theirs : open_as(other, ways[_i / 2].path);
     ck_assert(is_locked(theirs));
     ck_assert_int_eq(set_lock(theirs, 1, F_RDLCK), -EBUSY);
     end(ours, theirs);
@@ -187,7 +187,7 @@ START_TEST(locks_stay_local_when_an_idle_lease_is_returned)
     pair_wait_s(40);
     ck_assert(!inode_info(ours->inode).is_owned);
     lock_locally(ours);
-    theirs = theirs != NULL ? theirs : open_as(other, "/d/f");
+    theirs = theirs != nullptr ? theirs : open_as(other, "/d/f");
     ck_assert_int_eq(set_lock(theirs, 1, F_RDLCK), -EBUSY);
     end(ours, theirs);
 }
@@ -201,7 +201,7 @@ START_TEST(an_expired_covered_lock_fences_its_holder)
     OK(pair_sync());
     pair_set_paused(true);
     pair_wait_s(40);
-    theirs = theirs != NULL ? theirs : open_as(other, "/d/f");
+    theirs = theirs != nullptr ? theirs : open_as(other, "/d/f");
     OK(set_lock(theirs, 1, F_WRLCK));
     pair_set_paused(false);
     ck_assert_int_eq(fs_write(CALLER(writer), ours, 0, "late", 4), -EIO);
@@ -224,11 +224,11 @@ START_TEST(work_in_other_shards_precedes_the_next_holder)
     OK(set_lock(ours, 1, F_UNLCK));
     ck_assert(file_store_has_buffered(ours->client->files,
                                       inode_number(work->inode)));
-    theirs = theirs != NULL ? theirs : open_as(other, "/d/f");
+    theirs = theirs != nullptr ? theirs : open_as(other, "/d/f");
     OK(set_lock(theirs, 1, F_WRLCK));
     ck_assert(!file_store_has_buffered(ours->client->files,
                                        inode_number(work->inode)));
-    OK(fs_close(work, NULL, NULL));
+    OK(fs_close(work, nullptr, nullptr));
     end(ours, theirs);
 }
 END_TEST
@@ -315,7 +315,7 @@ START_TEST(a_change_under_a_lock_file_survives_a_stall_after_the_unlock)
     ck_assert(pair_has("target", 's', sizeof data));
     pair_set_paused(false);
     for (size_t i = 0; i < 3; i++) {
-        OK(fs_close(files[i], NULL, NULL));
+        OK(fs_close(files[i], nullptr, nullptr));
     }
     pair_end();
 }
@@ -356,7 +356,7 @@ START_TEST(an_unlock_commits_a_file_whose_writer_is_uncertain)
     ck_assert(pair_has("target", 's', sizeof data));
     pair_set_paused(false);
     for (size_t i = 0; i < 3; i++) {
-        OK(fs_close(files[i], NULL, NULL));
+        OK(fs_close(files[i], nullptr, nullptr));
     }
     pair_end();
 }
@@ -385,8 +385,8 @@ START_TEST(an_unlock_commits_a_buffered_mode)
     OK(mount_sim_stat(other, "/d/new", &attr.stat));
     ck_assert_uint_eq(attr.stat.st_mode, S_IFREG | 0600);
     pair_set_paused(false);
-    OK(fs_close(created.file, NULL, NULL));
-    OK(fs_close(lock, NULL, NULL));
+    OK(fs_close(created.file, nullptr, nullptr));
+    OK(fs_close(lock, nullptr, nullptr));
     fs_forget(pair_client(writer), created.entry.ino, 1);
     pair_end();
 }

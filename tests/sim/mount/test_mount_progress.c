@@ -257,7 +257,7 @@ static void *work(void *context)
         thread_sim_sleep_ms((int64_t)thread_sim_random(job->pause_ms));
     }
     ck_assert(is_cut_off);
-    return NULL;
+    return nullptr;
 }
 
 static void prepare(struct job *job, char tag)
@@ -330,7 +330,7 @@ static bool markers_hold(uint64_t seed, enum plant planted)
     last_message =
         n_messages + 1 + (unsigned)thread_sim_random(has_backlog ? 3 : 14);
     for (size_t i = 0; i < n; i++) {
-        OK(pthread_create(&jobs[i].thread, NULL, work, &jobs[i]));
+        OK(pthread_create(&jobs[i].thread, nullptr, work, &jobs[i]));
     }
     while (!is_cut_off) {
         pair_wait_s(1);
@@ -344,7 +344,7 @@ static bool markers_hold(uint64_t seed, enum plant planted)
         thread_sim_sleep_ms((int64_t)thread_sim_random(150));
     }
     for (size_t i = 0; i < n; i++) {
-        OK(pthread_join(jobs[i].thread, NULL));
+        OK(pthread_join(jobs[i].thread, nullptr));
         OK(jobs[i].marker == OPEN_LOG ? close_fd(&jobs[i].log) : 0);
     }
     end();
@@ -534,7 +534,7 @@ START_TEST(a_lock_never_passes_on_without_its_holders_data)
     }
     OK(lock_fd(&lock, LOCK_EX));
     pair_set_nodes(2, FAKE_GONE);
-    OK(pthread_create(&thread, NULL, restart_nodes, NULL));
+    OK(pthread_create(&thread, nullptr, restart_nodes, nullptr));
     OK(write_byte(&lock, 0)); /* or even a leased unlock would commit */
     for (unsigned i = 0; i < n; i++) {
         struct fuse_req req = mount_sim_begin(writer);
@@ -547,7 +547,7 @@ START_TEST(a_lock_never_passes_on_without_its_holders_data)
     OK((_i & 2) == 0 ? lock_fd(&lock, LOCK_UN) : close_fd(&lock));
     OK(lock_fd(&next, LOCK_EX));
     ck_assert_uint_eq(size_of("/d/data"), n * sizeof many);
-    OK(pthread_join(thread, NULL));
+    OK(pthread_join(thread, nullptr));
     OK((_i & 2) == 0 ? close_fd(&lock) : 0);
     OK(close_fd(&next));
     OK(close_fd(&data));
@@ -587,7 +587,7 @@ static void *create_files(void *context)
         OK(pair_put(writer, path, 'f', FILE_SIZE));
         thread_sim_sleep_ms(i % 2);
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Without deferring, each file takes two messages. */
@@ -599,9 +599,9 @@ START_TEST(programs_in_two_shards_keep_deferring)
     begin((uint64_t)_i, PLANT_NONE);
     n_messages = 0;
     commit_ms = 2;
-    OK(pthread_create(&thread, NULL, create_files, prefixes[0]));
+    OK(pthread_create(&thread, nullptr, create_files, prefixes[0]));
     (void)create_files(prefixes[1]);
-    OK(pthread_join(thread, NULL));
+    OK(pthread_join(thread, nullptr));
     ck_assert_uint_lt(n_messages, N_FILES / 3);
     end();
 }

@@ -111,7 +111,7 @@ START_TEST(a_promised_replacement_survives_a_shard_that_fills_up)
     OK(fs_write(CALLER(writer), file, 0, data, sizeof data));
     space_sim_set(SPACE_SIM_FULL);
     OK(pair_sync());
-    OK(fs_close(file, NULL, NULL));
+    OK(fs_close(file, nullptr, nullptr));
     ck_assert(pair_has("old", 'n', _i == 0 ? SMALL : LARGE));
     pair_end();
 }
@@ -168,7 +168,7 @@ START_TEST(a_truncation_is_saved_although_a_later_write_is_stuck)
     OK(pair_put(writer, "new", 'n', 0));
     ino = ino_of(writer, "new");
     OK(fs_open(CALLER(writer), ino, O_RDWR, &file));
-    set.file = _i == 0 ? file : NULL;
+    set.file = _i == 0 ? file : nullptr;
     OK(fs_setattr(CALLER(writer), ino, &set, &attr));
     if (_i == 0) {
         OK(fs_flush(file, 0));
@@ -178,7 +178,7 @@ START_TEST(a_truncation_is_saved_although_a_later_write_is_stuck)
     OK(mount_sim_stat(other, "/d/new", &attr.stat));
     ck_assert_int_ge(attr.stat.st_size, 10);
     pair_set_nodes(FAKE_FILE_NODES, FAKE_OK);
-    OK(fs_close(file, NULL, NULL));
+    OK(fs_close(file, nullptr, nullptr));
     pair_end();
 }
 END_TEST
@@ -222,7 +222,7 @@ START_TEST(a_file_whose_creation_was_lost_fails_every_call)
         ck_assert_int_eq(fs_write(CALLER(writer), file, 0, "a", 1), -EIO);
         ck_assert_int_eq(fs_fsync(file), -EIO);
     }
-    ck_assert_int_eq(fs_close(file, NULL, NULL), -EIO);
+    ck_assert_int_eq(fs_close(file, nullptr, nullptr), -EIO);
     pair_end();
 }
 END_TEST
@@ -257,7 +257,7 @@ static void write_at(struct mount_sim *mount, const char *path, uint64_t offset)
 
     OK(fs_open(CALLER(mount), ino_of(mount, path), O_RDWR, &file));
     OK(fs_write(CALLER(mount), file, offset, "!", 1));
-    OK(fs_close(file, NULL, NULL));
+    OK(fs_close(file, nullptr, nullptr));
 }
 
 /* A log that is being written is appended to an archive, and then truncated,
@@ -389,7 +389,7 @@ START_TEST(a_late_removal_takes_no_synced_write_along)
     ck_assert_int_eq(resume(), appends ? -EIO : 0);
     OK(fs_write_io(CALLER(other), file, &io, "x"));
     ck_assert_int_eq(fs_fsync(file), appends ? 0 : -EIO);
-    OK(fs_close(file, NULL, NULL));
+    OK(fs_close(file, nullptr, nullptr));
     if (appends) {
         OK(mount_sim_stat(other, "/d/old", &stat));
         ck_assert_int_eq(stat.st_size, LARGE + 1);
@@ -411,7 +411,7 @@ START_TEST(data_that_was_stuck_yields_to_a_later_write)
     pair_wait_s(7); /* so that the nodes time out before the other mount does */
     OK(pair_overwrite(other, "/d/new", 'x', SMALL));
     pair_set_nodes(2, FAKE_OK);
-    ck_assert_int_eq(fs_close(file, NULL, NULL), -EIO);
+    ck_assert_int_eq(fs_close(file, nullptr, nullptr), -EIO);
     ck_assert(pair_has("new", 'x', SMALL));
     pair_end();
 }
@@ -437,7 +437,7 @@ START_TEST(data_that_has_failed_yields_to_a_later_write)
     OK(pair_overwrite(writer, "new", 'x', SMALL));
     OK(pair_sync());
     pair_set_nodes(2, FAKE_OK);
-    ck_assert_int_eq(fs_close(file, NULL, NULL), -EIO);
+    ck_assert_int_eq(fs_close(file, nullptr, nullptr), -EIO);
     ck_assert(pair_has("new", 'x', SMALL));
     pair_end();
 }
@@ -457,7 +457,7 @@ START_TEST(the_check_of_stuck_data_follows_a_moved_slot)
     OK(mount_sim_stat(writer, "new", &stat));
     ck_assert_int_eq(stat.st_size, SMALL);
     pair_set_nodes(2, FAKE_OK);
-    ck_assert_int_eq(fs_close(file, NULL, NULL), -EIO);
+    ck_assert_int_eq(fs_close(file, nullptr, nullptr), -EIO);
     pair_end();
 }
 END_TEST
@@ -530,9 +530,9 @@ START_TEST(data_that_outlives_its_lock_yields_to_a_later_write)
              &(struct fs_lock){ .type = F_WRLCK, .is_flock = true }, false,
              lock_done);
     OK(pair_overwrite(other, "/d/new", 'x', SMALL));
-    OK(fs_close(theirs, NULL, NULL));
+    OK(fs_close(theirs, nullptr, nullptr));
     pair_set_nodes(2, FAKE_OK);
-    ck_assert_int_eq(fs_close(file, NULL, NULL), -EIO);
+    ck_assert_int_eq(fs_close(file, nullptr, nullptr), -EIO);
     ck_assert(pair_has("new", 'x', SMALL));
     pair_end();
 }
@@ -555,7 +555,7 @@ START_TEST(late_data_yields_to_an_exclusive_lock)
     set_flock(file, _i == 0 ? F_RDLCK : F_WRLCK);
     pair_set_nodes(2, FAKE_OK);
     pair_wait_s(5);
-    OK(fs_close(file, NULL, NULL));
+    OK(fs_close(file, nullptr, nullptr));
     ck_assert(pair_has("new", 'x', _i == 0 ? LARGE : 0));
     pair_end();
 }
@@ -581,12 +581,12 @@ START_TEST(data_that_is_stuck_does_not_hide_a_later_write)
         ck_assert_uint_eq(size, SMALL);
     } else {
         OK(fs_open(CALLER(writer), ino_of(writer, "new"), O_RDONLY, &again));
-        OK(fs_close(again, NULL, NULL));
+        OK(fs_close(again, nullptr, nullptr));
     }
     OK(mount_sim_stat(writer, "new", &stat));
     ck_assert_int_eq(stat.st_size, SMALL);
     pair_set_nodes(2, FAKE_OK);
-    ck_assert_int_eq(fs_close(file, NULL, NULL), -EIO);
+    ck_assert_int_eq(fs_close(file, nullptr, nullptr), -EIO);
     ck_assert(pair_has("new", 'x', SMALL));
     pair_end();
 }
@@ -609,7 +609,7 @@ START_TEST(other_work_does_not_wait_for_a_stuck_write)
     ck_assert_int_lt(clock_mono_ms() - start_ms, 3000);
     pair_set_nodes(2, FAKE_OK);
     OK(fs_fsync(file));
-    OK(fs_close(file, NULL, NULL));
+    OK(fs_close(file, nullptr, nullptr));
     pair_end();
 }
 END_TEST
@@ -629,8 +629,8 @@ START_TEST(a_lease_of_locks_is_returned_on_a_full_cluster)
     OK(fs_open(CALLER(other), ino_of(other, "/d/old"), O_RDWR, &theirs));
     OK(fs_getlk(theirs, &lock, &conflict));
     ck_assert_int_eq(conflict.type, F_WRLCK);
-    OK(fs_close(theirs, NULL, NULL));
-    OK(fs_close(file, NULL, NULL));
+    OK(fs_close(theirs, nullptr, nullptr));
+    OK(fs_close(file, nullptr, nullptr));
     pair_end();
 }
 END_TEST
@@ -654,14 +654,14 @@ START_TEST(a_recall_does_not_wait_for_a_call_that_is_stuck)
     OK(fs_open(CALLER(writer), ino_of(writer, "old"), O_RDWR, &file));
     OK(fs_write(CALLER(writer), file, LARGE, "!", 1));
     OK(mount_sim_mkdir(writer, "new"));
-    OK(pthread_create(&program, NULL, truncate_old, NULL));
+    OK(pthread_create(&program, nullptr, truncate_old, nullptr));
     thread_sim_sleep_ms(500);
     start_ms = clock_mono_ms();
     OK(mount_sim_stat(other, "/d/new", &stat));
     ck_assert_int_lt(clock_mono_ms() - start_ms, 3000);
     pair_set_nodes(2, FAKE_OK);
-    OK(pthread_join(program, NULL));
-    OK(fs_close(file, NULL, NULL));
+    OK(pthread_join(program, nullptr));
+    OK(fs_close(file, nullptr, nullptr));
     pair_end();
 }
 END_TEST
@@ -702,8 +702,8 @@ START_TEST(retries_store_no_new_objects)
     pair_wait_s(20);
     ck_assert_uint_eq(next_object(), serial + 1);
     pair_set_nodes(2, FAKE_OK);
-    OK(fs_close(files[0], NULL, NULL));
-    OK(fs_close(files[1], NULL, NULL));
+    OK(fs_close(files[0], nullptr, nullptr));
+    OK(fs_close(files[1], nullptr, nullptr));
     pair_end();
 }
 END_TEST

@@ -245,7 +245,7 @@ START_TEST(a_removal_takes_no_other_file_of_its_pack)
         char name[16];
 
         (void)snprintf(name, sizeof name, "%u", i);
-        ck_assert_int_eq(mount_sim_write(writer, name, true, false, NULL, 0),
+        ck_assert_int_eq(mount_sim_write(writer, name, true, false, nullptr, 0),
                          0);
     }
     n_messages = 0;
@@ -263,7 +263,7 @@ START_TEST(a_replacement_can_be_emptied_before_its_commit)
 
     begin(LARGE);
     replace('1');
-    ck_assert_int_eq(mount_sim_write(writer, "f", false, false, NULL, 0), 0);
+    ck_assert_int_eq(mount_sim_write(writer, "f", false, false, nullptr, 0), 0);
     ck_assert_int_eq(sync_writer(), 0);
     ck_assert_int_eq(mount_sim_stat(other, "/d/f", &stat), 0);
     ck_assert_int_eq(stat.st_size, 0);
@@ -282,7 +282,8 @@ START_TEST(a_replay_leaves_the_last_version)
     replace('1');
     replace('2');
     replace('3');
-    ck_assert_int_eq(mount_sim_write(writer, "tmp", true, false, NULL, 0), 0);
+    ck_assert_int_eq(mount_sim_write(writer, "tmp", true, false, nullptr, 0),
+                     0);
     thread_sim_sleep_ms(2000);
     expire_session();
     set_fault(CALLS_SIM_NONE);
@@ -345,7 +346,7 @@ START_TEST(a_replay_does_not_remove_a_file_that_was_moved_back)
     set_fault(CALLS_SIM_LOSE_RESULTS);
     replace('1');
     ck_assert_int_eq(mount_sim_rename(writer, "f", "tmp"), 0);
-    ck_assert_int_eq(mount_sim_write(writer, "f", true, false, NULL, 0), 0);
+    ck_assert_int_eq(mount_sim_write(writer, "f", true, false, nullptr, 0), 0);
     thread_sim_sleep_ms(2000);
     expire_session();
     set_fault(CALLS_SIM_NONE);
@@ -405,13 +406,13 @@ static void link_draft(char version)
 
     memset(data, version, size);
     ck_assert_int_eq(mount_sim_find(writer, "/d", &directory), 0);
-    ck_assert_int_eq(fs_create(&caller, directory, NULL, 0600, O_WRONLY, &made),
-                     0);
+    ck_assert_int_eq(
+        fs_create(&caller, directory, nullptr, 0600, O_WRONLY, &made), 0);
     ck_assert_int_eq(fs_write(&caller, made.file, 0, data, size), 0);
     ck_assert_int_eq(
         fs_link(caller.client, made.entry.ino, directory, "new", &made.entry),
         0);
-    ck_assert_int_eq(fs_close(made.file, NULL, NULL), 0);
+    ck_assert_int_eq(fs_close(made.file, nullptr, nullptr), 0);
     fs_forget(caller.client, made.entry.ino, 2);
     ck_assert_uint_eq(n_messages, 0);
     ck_assert(inode_orphaned(caller.client->inodes, made.entry.ino));

@@ -76,7 +76,7 @@ static void put_and_hold(const char *path, char tag)
 static void end(void)
 {
     while (n_held > 0) {
-        OK(fs_close(held[--n_held], NULL, NULL));
+        OK(fs_close(held[--n_held], nullptr, nullptr));
     }
     pair_end();
 }
@@ -92,7 +92,7 @@ static void append(const char *path, char tag)
     }
     OK(fs_open(CALLER(writer), ino_of(writer, path), O_RDWR, &file));
     OK(fs_write(CALLER(writer), file, SMALL, data, SMALL));
-    OK(fs_close(file, NULL, NULL));
+    OK(fs_close(file, nullptr, nullptr));
 }
 
 /* ------------------------------------------------------------ lost replies */
@@ -245,10 +245,10 @@ static void put_draft(uint64_t directory, const char *name, char tag)
     struct fs_created draft;
     struct fs_entry entry;
 
-    OK(fs_create(CALLER(writer), directory, NULL, 0644, O_WRONLY, &draft));
+    OK(fs_create(CALLER(writer), directory, nullptr, 0644, O_WRONLY, &draft));
     OK(fs_write(CALLER(writer), draft.file, 0, &tag, 1));
     OK(fs_link(pair_client(writer), draft.entry.ino, directory, name, &entry));
-    OK(fs_close(draft.file, NULL, NULL));
+    OK(fs_close(draft.file, nullptr, nullptr));
     fs_forget(pair_client(writer), entry.ino, 2);
 }
 
@@ -309,7 +309,7 @@ START_TEST(a_squashed_client_keeps_its_writes_above_an_immutable_directory)
     OK(fs_open(CALLER(writer), ino_of(writer, "far/file"), O_RDWR, &file));
     pair_set_paused(true);
     OK(fs_write(CALLER(writer), file, SMALL, data, size));
-    OK(fs_close(file, NULL, NULL));
+    OK(fs_close(file, nullptr, nullptr));
     expire_session();
     make_immutable("/d/far/file");
     make_immutable("/d/far");
@@ -494,7 +494,7 @@ START_TEST(the_source_of_a_lost_open_copy_stays)
     OK(pair_put(other, "/d/copy", 'x', SMALL));
     ck_assert_int_eq(resume(), -EIO);
     ck_assert(pair_has("source", 's', SMALL));
-    ck_assert_int_eq(fs_close(copy.file, NULL, NULL), -EIO);
+    ck_assert_int_eq(fs_close(copy.file, nullptr, nullptr), -EIO);
     fs_forget(pair_client(writer), copy.entry.ino, 1);
     end();
 }

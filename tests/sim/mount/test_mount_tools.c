@@ -237,16 +237,16 @@ static void check_job(const struct job *job)
         !pair_has_conflict(job->target, job->tag, job->size)) {
         violation = "durable data is lost";
     }
-    if (job->theirs != NULL && !pair_has(job->theirs, THEIRS, THEIR_SIZE)) {
+    if (job->theirs != nullptr && !pair_has(job->theirs, THEIRS, THEIR_SIZE)) {
         violation = "a later write of the other mount is lost";
     }
 }
 
 static void check_jobs(void)
 {
-    for (size_t i = 0; i < N_JOBS && violation == NULL; i++) {
+    for (size_t i = 0; i < N_JOBS && violation == nullptr; i++) {
         check_job(&jobs[i]);
-        if (violation != NULL) {
+        if (violation != nullptr) {
             (void)fprintf(stderr, "fault %d, tool %d, %s to %s, %zu bytes\n",
                           fault, jobs[i].tool, jobs[i].source, jobs[i].target,
                           jobs[i].size);
@@ -283,7 +283,7 @@ static void run_seed(uint64_t seed)
     uint32_t n_shards = seed / N_FAULTS % 3 == 0 ? 3 : 1;
     pthread_t program;
 
-    violation = NULL;
+    violation = nullptr;
     fault = (enum fault)(seed % N_FAULTS);
     pair_begin(seed, n_shards);
     ck_assert_int_eq(pair_put(writer, "old", 'o', 1), 0);
@@ -292,12 +292,12 @@ static void run_seed(uint64_t seed)
     }
     ck_assert_int_eq(pair_sync(), 0);
     calls_left = (int64_t)thread_sim_random(N_JOBS + 1);
-    ck_assert_int_eq(pthread_create(&program, NULL, run_jobs, NULL), 0);
+    ck_assert_int_eq(pthread_create(&program, nullptr, run_jobs, nullptr), 0);
     while (calls_left >= 0) {
         thread_sim_sleep_ms(1 + (int64_t)thread_sim_random(3000));
     }
     (fault == PAUSED ? outlast_pause : check_reader)();
-    ck_assert_int_eq(pthread_join(program, NULL), 0);
+    ck_assert_int_eq(pthread_join(program, nullptr), 0);
     if (fault == PAUSED) {
         (void)pair_sync();
     }
@@ -316,7 +316,7 @@ static uint64_t number_from(const char *name, uint64_t usual)
     /* NOLINTNEXTLINE(concurrency-mt-unsafe): there is one thread. */
     const char *text = getenv(name);
 
-    return text != NULL ? strtoull(text, NULL, 10) : usual;
+    return text != nullptr ? strtoull(text, nullptr, 10) : usual;
 }
 
 START_TEST(no_tool_loses_durable_data)
@@ -325,7 +325,8 @@ START_TEST(no_tool_loses_durable_data)
 
     plant = PLANT_NONE;
     run_seed(seed);
-    ck_assert_msg(violation == NULL, "seed %" PRIu64 ": %s", seed, violation);
+    ck_assert_msg(violation == nullptr, "seed %" PRIu64 ": %s", seed,
+                  violation);
 }
 END_TEST
 
@@ -335,8 +336,8 @@ START_TEST(a_planted_bug_is_found)
                                          NODES_DOWN };
 
     plant = (enum plant)_i;
-    violation = NULL;
-    for (uint64_t i = 0; i < 400 && violation == NULL; i++) {
+    violation = nullptr;
+    for (uint64_t i = 0; i < 400 && violation == nullptr; i++) {
         run_seed(i * N_FAULTS + faults[plant]);
     }
     ck_assert_ptr_nonnull(violation);

@@ -80,7 +80,7 @@ static void *create_files(void *context)
     for (unsigned i = 0; i < n_creators; i++) {
         ck_assert_msg(creators[i].n_files > 0, "L4: a mount has starved");
     }
-    return NULL;
+    return nullptr;
 }
 
 static void start(uint64_t seed, unsigned n, const char *path)
@@ -95,7 +95,7 @@ static void start(uint64_t seed, unsigned n, const char *path)
     pair_wait_s(1);
     n_messages = 0;
     for (unsigned i = 0; i < n; i++) {
-        OK(pthread_create(&creators[i].thread, NULL, create_files,
+        OK(pthread_create(&creators[i].thread, nullptr, create_files,
                           &creators[i]));
     }
 }
@@ -106,7 +106,7 @@ static void finish(void)
     struct stat stat;
 
     for (unsigned i = 0; i < n_creators; i++) {
-        OK(pthread_join(creators[i].thread, NULL));
+        OK(pthread_join(creators[i].thread, nullptr));
     }
     ck_assert_uint_lt(n_messages, n_creators * N_FILES / 2);
     for (unsigned i = 0; i < n_creators; i++) {
@@ -341,8 +341,8 @@ static void *count_up(void *mount)
         OK(fs_write(&caller, file, 0, &value, sizeof value));
         set_lock(file, F_UNLCK);
     }
-    OK(fs_close(file, NULL, NULL));
-    return NULL;
+    OK(fs_close(file, nullptr, nullptr));
+    return nullptr;
 }
 
 static unsigned count_messages_of_increments(uint64_t seed)
@@ -360,11 +360,11 @@ static unsigned count_messages_of_increments(uint64_t seed)
     n_messages = 0;
     delay_ms = 60;
     for (unsigned i = 0; i < 2; i++) {
-        OK(pthread_create(&creators[i].thread, NULL, count_up,
+        OK(pthread_create(&creators[i].thread, nullptr, count_up,
                           creators[i].mount));
     }
     for (unsigned i = 0; i < 2; i++) {
-        OK(pthread_join(creators[i].thread, NULL));
+        OK(pthread_join(creators[i].thread, nullptr));
         OK(mount_sim_free(creators[i].mount));
     }
     delay_ms = 0;

@@ -67,7 +67,7 @@ static void begin(int seed)
 static void end(void)
 {
     for (unsigned i = 0; i <= N_RANKS; i++) {
-        OK(fs_close(ranks[i].file, NULL, NULL));
+        OK(fs_close(ranks[i].file, nullptr, nullptr));
     }
     for (unsigned i = 1; i < N_RANKS; i++) {
         OK(mount_sim_free(ranks[i].mount));
@@ -131,7 +131,7 @@ static void *write_part(void *context)
         put(rank, offset, offset);
         thread_sim_sleep_ms(2);
     }
-    return NULL;
+    return nullptr;
 }
 
 /* In turns, each rank would take the lease over fifty times. */
@@ -140,10 +140,10 @@ START_TEST(ranks_write_separate_parts_side_by_side)
     is_interleaved = _i % 2 == 0;
     begin(_i);
     for (unsigned i = 0; i < N_RANKS; i++) {
-        OK(pthread_create(&ranks[i].thread, NULL, write_part, &ranks[i]));
+        OK(pthread_create(&ranks[i].thread, nullptr, write_part, &ranks[i]));
     }
     for (unsigned i = 0; i < N_RANKS; i++) {
-        OK(pthread_join(ranks[i].thread, NULL));
+        OK(pthread_join(ranks[i].thread, nullptr));
     }
     ck_assert_uint_lt(n_takes / N_RANKS, 8);
     for (unsigned i = 0; i < N_RANKS * N_WRITES; i++) {
@@ -169,7 +169,7 @@ static void *punch_next_region(void *context)
     OK(fs_fallocate(CALLER(rank->mount), rank->file,
                     FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE,
                     region_of((uint64_t)(rank - ranks) + 1), REGION));
-    return NULL;
+    return nullptr;
 }
 
 /* Only the first rank removes data. */
@@ -184,7 +184,7 @@ static void *resize(void *context)
 
     OK(fs_setattr(CALLER(rank->mount), inode_number(rank->file->inode), &set,
                   &attr));
-    return NULL;
+    return nullptr;
 }
 
 START_TEST(simultaneous_cuts_remove_the_writes_of_all_ranks)
@@ -195,12 +195,12 @@ START_TEST(simultaneous_cuts_remove_the_writes_of_all_ranks)
             put(&ranks[i % N_RANKS], region_of(i), 1);
         }
         for (unsigned i = 0; i < N_RANKS; i++) {
-            OK(pthread_create(&ranks[i].thread, NULL,
+            OK(pthread_create(&ranks[i].thread, nullptr,
                               _i % 2 == 0 ? resize : punch_next_region,
                               &ranks[i]));
         }
         for (unsigned i = 0; i < N_RANKS; i++) {
-            OK(pthread_join(ranks[i].thread, NULL));
+            OK(pthread_join(ranks[i].thread, nullptr));
         }
         for (unsigned i = 0; i < N_RANKS; i++) {
             ck_assert_uint_eq(get(&ranks[N_RANKS], region_of(i)), 0);
@@ -230,9 +230,9 @@ START_TEST(appends_outlast_an_outage_of_the_nodes)
         OK(fs_append(CALLER(writer), ranks[0].file, record, sizeof record));
     }
     pair_set_nodes(3, FAKE_GONE);
-    OK(pthread_create(&thread, NULL, end_outage, NULL));
+    OK(pthread_create(&thread, nullptr, end_outage, nullptr));
     OK(fs_append(CALLER(ranks[1].mount), ranks[1].file, &last, sizeof last));
-    OK(pthread_join(thread, NULL));
+    OK(pthread_join(thread, nullptr));
     ck_assert_uint_eq(get(&ranks[2], 5 * sizeof record), 7);
     ck_assert_uint_eq(get(&ranks[2], 6 * sizeof record), last);
     end();
@@ -254,17 +254,17 @@ START_TEST(writes_to_a_new_file_outlast_an_outage_of_the_nodes)
     OK(pair_sync());
     pair_set_nodes(3, FAKE_GONE);
     OK(fs_append(CALLER(writer), ours.file, record, sizeof record));
-    OK(pthread_create(&thread, NULL, end_outage, NULL));
+    OK(pthread_create(&thread, nullptr, end_outage, nullptr));
     if (_i == 1) {
         OK(mount_sim_rename(writer, "new", "/moved"));
     }
     open_as(&theirs, other, _i == 1 ? "/moved" : "/d/new");
     ck_assert_uint_eq(get(&theirs, 0), 7);
     OK(fs_append(CALLER(other), theirs.file, &last, sizeof last));
-    OK(pthread_join(thread, NULL));
+    OK(pthread_join(thread, nullptr));
     ck_assert_uint_eq(get(&ours, sizeof record), last);
-    OK(fs_close(ours.file, NULL, NULL));
-    OK(fs_close(theirs.file, NULL, NULL));
+    OK(fs_close(ours.file, nullptr, nullptr));
+    OK(fs_close(theirs.file, nullptr, nullptr));
     pair_end();
 }
 END_TEST
@@ -286,12 +286,12 @@ START_TEST(writes_to_a_truncated_file_outlast_an_outage_of_the_nodes)
     OK(fs_write(CALLER(writer), ours.file, 0, record, sizeof record));
     set.file = ours.file;
     OK(fs_setattr(CALLER(writer), inode_number(ours.file->inode), &set, &attr));
-    OK(pthread_create(&thread, NULL, end_outage, NULL));
+    OK(pthread_create(&thread, nullptr, end_outage, nullptr));
     open_as(&theirs, other, "/d/new");
     ck_assert_uint_eq(get(&theirs, 0), 7);
-    OK(pthread_join(thread, NULL));
-    OK(fs_close(ours.file, NULL, NULL));
-    OK(fs_close(theirs.file, NULL, NULL));
+    OK(pthread_join(thread, nullptr));
+    OK(fs_close(ours.file, nullptr, nullptr));
+    OK(fs_close(theirs.file, nullptr, nullptr));
     pair_end();
 }
 END_TEST
@@ -371,8 +371,8 @@ START_TEST(writes_follow_a_file_out_of_its_leased_directory)
     OK(mount_sim_rename(writer, "new", "/moved"));
     open_as(&theirs, other, "/moved");
     ck_assert_uint_eq(get(&theirs, 0), 1);
-    OK(fs_close(ours.file, NULL, NULL));
-    OK(fs_close(theirs.file, NULL, NULL));
+    OK(fs_close(ours.file, nullptr, nullptr));
+    OK(fs_close(theirs.file, nullptr, nullptr));
     pair_end();
 }
 END_TEST

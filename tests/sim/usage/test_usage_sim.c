@@ -30,10 +30,10 @@ static void disturb(void)
 
 static void release_late(uint32_t shard)
 {
-    if (late[shard] != NULL) {
+    if (late[shard] != nullptr) {
         (void)world_apply(shard, CHANGE, late[shard]);
-        gabion__change_usage__free_unpacked(late[shard], NULL);
-        late[shard] = NULL;
+        gabion__change_usage__free_unpacked(late[shard], nullptr);
+        late[shard] = nullptr;
     }
 }
 
@@ -68,7 +68,7 @@ static Gabion__UsageReply *query(const struct meta_fixture *f,
 
     gabion__usage_reply__init(&empty);
     if (meta_db_feature_level(f->db) < FEATURE_LEVEL_USAGE) {
-        return NULL;
+        return nullptr;
     }
     reply = meta_reply_copy(&empty.base);
     ck_assert_int_eq(usage_read(f->reader, usage_read_totals,
@@ -84,7 +84,7 @@ static int host_query(void *context,
 {
     (void)context;
     *ret_reply = query(&world_shards[shard], request);
-    return *ret_reply != NULL ? 0 : -EOPNOTSUPP;
+    return *ret_reply != nullptr ? 0 : -EOPNOTSUPP;
 }
 
 /* Returns whether the shard had nothing to do. */
@@ -145,7 +145,7 @@ static void expect_total(uint64_t directory, const struct total *expected)
         found.bytes[owner->uid != 0] += owner->bytes;
         found.files[owner->uid != 0] += owner->files;
     }
-    gabion__usage_reply__free_unpacked(reply, NULL);
+    gabion__usage_reply__free_unpacked(reply, nullptr);
     ck_assert_mem_eq(&found, expected, sizeof found);
 }
 
@@ -153,11 +153,12 @@ static void expect_total(uint64_t directory, const struct total *expected)
 static void walk(uint64_t directory, struct total *above)
 {
     struct total total = { 0 };
-    sqlite3_stmt *rows = NULL;
+    sqlite3_stmt *rows = nullptr;
 
     (void)sqlite3_prepare_v2(
         world_shard_of(directory)->sqlite,
-        "SELECT DISTINCT ino FROM dentry WHERE parent = ?1", -1, &rows, NULL);
+        "SELECT DISTINCT ino FROM dentry WHERE parent = ?1", -1, &rows,
+        nullptr);
     (void)sqlite3_bind_int64(rows, 1, (int64_t)directory);
     while (sqlite3_step(rows) == SQLITE_ROW) {
         uint64_t ino = (uint64_t)sqlite3_column_int64(rows, 0);
@@ -192,9 +193,9 @@ static uint64_t audit(void)
     for (uint32_t i = 0; i < WORLD_SHARDS; i++) {
         Gabion__UsageReply *reply = query(&world_shards[i], &request);
 
-        ck_assert(reply != NULL && reply->applied != 0);
+        ck_assert(reply != nullptr && reply->applied != 0);
         balance += reply->balance;
-        gabion__usage_reply__free_unpacked(reply, NULL);
+        gabion__usage_reply__free_unpacked(reply, nullptr);
     }
     return balance;
 }
@@ -322,7 +323,7 @@ START_TEST(the_rules_find_each_kind_of_damage)
         }
         for (size_t j = 0; j < findings.n_texts; j++) {
             is_found =
-                is_found || strstr(findings.texts[j], damages[i][1]) != NULL;
+                is_found || strstr(findings.texts[j], damages[i][1]) != nullptr;
         }
         meta_findings_clear(&findings);
         ck_assert_msg(is_found, "not found: %s", damages[i][0]);
@@ -366,9 +367,10 @@ int main(void)
     TCase *tcase = tcase_create("usage_sim");
 
     tcase_set_timeout(tcase, 300);
-    tcase_add_loop_test(
-        tcase, totals_equal_a_walk_after_an_upgrade_under_load, 0,
-        seeds != NULL ? (int)strtol(seeds, NULL, 10) : (int)test_sized(4, 32));
+    tcase_add_loop_test(tcase, totals_equal_a_walk_after_an_upgrade_under_load,
+                        0,
+                        seeds != nullptr ? (int)strtol(seeds, nullptr, 10)
+                                         : (int)test_sized(4, 32));
     tcase_add_loop_test(tcase, a_recovered_shard_brings_the_totals_in_line, 0,
                         2);
     tcase_add_test(tcase, the_rules_find_each_kind_of_damage);

@@ -137,7 +137,7 @@ static int prepare_all(struct txn_plan *plan)
 
 static int run_txn(uint64_t home, const Gabion__Op *op)
 {
-    const struct txn_map map = { shard_of(NULL, home), shard_of, NULL };
+    const struct txn_map map = { shard_of(nullptr, home), shard_of, nullptr };
     Gabion__TxnInode inserted = GABION__TXN_INODE__INIT;
     Gabion__Attr attr = GABION__ATTR__INIT;
     struct txn_peeks peeks = { 0 };
@@ -358,10 +358,10 @@ static bool copy_chunk(void)
 {
     Gabion__TxnRequest request = GABION__TXN_REQUEST__INIT;
     Gabion__SlotExport export = GABION__SLOT_EXPORT__INIT;
-    Gabion__TxnReply *reply = NULL;
+    Gabion__TxnReply *reply = nullptr;
     bool has_caught_up;
 
-    ck_assert_int_eq(move_step(MOVE(IMPORT), NULL), 0);
+    ck_assert_int_eq(move_step(MOVE(IMPORT), nullptr), 0);
     export.cursor = world_shards[world.move.to].results.results[0]->cursor;
     export.rows_max = 16;
     request.body_case = GABION__TXN_REQUEST__BODY_SLOT_EXPORT;
@@ -369,10 +369,10 @@ static bool copy_chunk(void)
     ck_assert_int_eq(
         meta_read_txn(world_shards[world.move.from].reader, &request, &reply),
         0);
-    has_caught_up = reply->chunk == NULL || reply->chunk->backlog < 16;
+    has_caught_up = reply->chunk == nullptr || reply->chunk->backlog < 16;
     /* A target that has not migrated yet may refuse the chunk. */
     (void)move_step(MOVE(IMPORT), reply->chunk);
-    gabion__txn_reply__free_unpacked(reply, NULL);
+    gabion__txn_reply__free_unpacked(reply, nullptr);
     return has_caught_up;
 }
 
@@ -386,15 +386,15 @@ static void advance_move(void)
     Gabion__SlotPhase phase = world_shards[world.move.from].db->move_phase;
 
     if (phase == PHASE(PURGING)) {
-        ck_assert_int_eq(move_step(MOVE(PURGE), NULL), 0);
+        ck_assert_int_eq(move_step(MOVE(PURGE), nullptr), 0);
     } else if (world_shards[world.move.to].db->move_phase == PHASE(IMPORTED)) {
-        ck_assert_int_eq(move_step(MOVE(ACTIVATE), NULL), 0);
-        ck_assert_int_eq(move_step(MOVE(RELEASE), NULL), 0);
+        ck_assert_int_eq(move_step(MOVE(ACTIVATE), nullptr), 0);
+        ck_assert_int_eq(move_step(MOVE(RELEASE), nullptr), 0);
         world_slot_shard[slot_set_next(&world.moving, 0)] =
             (uint16_t)world.move.to;
     } else if (copy_chunk()) {
         (void)move_step(phase == PHASE(COPYING) ? MOVE(DRAIN) : MOVE(FREEZE),
-                        NULL);
+                        nullptr);
     }
 }
 
@@ -407,7 +407,7 @@ static void begin_move(unsigned slot, uint32_t distance)
     world.move.to = (world.move.from + distance) % WORLD_SHARDS;
     world.move.slots =
         (ProtobufCBinaryData){ sizeof world.moving, (uint8_t *)&world.moving };
-    ck_assert_int_eq(move_step(MOVE(BEGIN), NULL), 0);
+    ck_assert_int_eq(move_step(MOVE(BEGIN), nullptr), 0);
 }
 
 /* --------------------------------------------------------------------- all */

@@ -109,7 +109,7 @@ START_TEST(only_a_draft_gets_a_first_name)
     uint64_t ino;
 
     (void)begin(_i);
-    OK(fs_create(&a, dir, NULL, 0600, O_RDWR, &made));
+    OK(fs_create(&a, dir, nullptr, 0600, O_RDWR, &made));
     ino = made.entry.ino;
     ck_assert_uint_eq(made.entry.attr.stat.st_nlink, 0);
     OK(fs_write(&a, made.file, 0, "text", 4));
@@ -121,7 +121,7 @@ START_TEST(only_a_draft_gets_a_first_name)
     expect_file(&b, "f", "text");
     OK(fs_unlink(a.client, dir, "f"));
     FAILS(fs_link(a.client, ino, dir, "f", &entry), ENOENT);
-    OK(fs_close(made.file, NULL, NULL));
+    OK(fs_close(made.file, nullptr, nullptr));
 }
 END_TEST
 
@@ -142,7 +142,7 @@ START_TEST(a_running_program_is_not_written)
     programs[1] = open_file(&a, ino, FS_OPEN_EXEC);
     OK(fs_lookup(b.client, dir, "f", &entry));
     FAILS(fs_open(&b, ino, O_WRONLY | O_TRUNC, &file), ETXTBSY);
-    OK(fs_close(programs[0], NULL, NULL));
+    OK(fs_close(programs[0], nullptr, nullptr));
     for (int i = 0; i < 4; i++) { /* this takes the file's lease */
         OK(fs_setattr(&b, ino, &executable, &attr));
     }
@@ -150,7 +150,7 @@ START_TEST(a_running_program_is_not_written)
     fs_forget(b.client, ino, 1);
     FAILS(fs_setattr(&b, ino, &empty, &attr), ETXTBSY);
     expect_text(programs[1], "text");
-    OK(fs_close(programs[1], NULL, NULL));
+    OK(fs_close(programs[1], nullptr, nullptr));
     OK(fs_setattr(&b, ino, &empty, &attr));
 }
 END_TEST
@@ -170,7 +170,7 @@ START_TEST(an_open_file_outlives_its_name)
     OK(fs_lookup(a.client, ino, ".", &entry));
     ck_assert_uint_eq(entry.attr.stat.st_nlink, 0);
     fs_forget(a.client, ino, 1);
-    OK(fs_close(file, NULL, NULL));
+    OK(fs_close(file, nullptr, nullptr));
     FAILS(fs_lookup(a.client, ino, ".", &entry), ESTALE);
 }
 END_TEST
@@ -271,7 +271,7 @@ struct names {
 static bool add_name(void *context, const struct fs_dirent *dirent)
 {
     struct names *names = context;
-    unsigned long number = strtoul(dirent->name, NULL, 10);
+    unsigned long number = strtoul(dirent->name, nullptr, 10);
 
     if (names->room == 0) {
         return false;
@@ -284,7 +284,7 @@ static bool add_name(void *context, const struct fs_dirent *dirent)
     }
     ck_assert(number < N_NAMES && S_ISREG(dirent->mode));
     names->times_seen[number]++;
-    if (dirent->entry != NULL) {
+    if (dirent->entry != nullptr) {
         ck_assert_uint_eq(dirent->entry->attr.stat.st_size, number);
         ck_assert_uint_eq(dirent->entry->attr.stat.st_ino, dirent->st_ino);
         names->n_with_attr++;
@@ -302,9 +302,9 @@ static struct names list_names(bool with_attr, const char *late)
     do {
         names.room = 3;
         OK(fs_readdir(listing, names.offset, with_attr, add_name, &names));
-        if (late != NULL) {
+        if (late != nullptr) {
             (void)make_file(late, "");
-            late = NULL;
+            late = nullptr;
         }
     } while (names.room < 3);
     OK(fs_fsyncdir(listing));
@@ -327,7 +327,7 @@ START_TEST(a_listing_in_parts_has_each_name_once)
         (void)make_file(name, &"123456789"[N_NAMES - 1 - i]);
     }
     /* Attributes come only with a shared lease, which may not be granted. */
-    while (list_names(true, NULL).n_with_attr < N_NAMES) {
+    while (list_names(true, nullptr).n_with_attr < N_NAMES) {
         ck_assert_int_lt(clock_mono_ms(), deadline_ms);
         (void)usleep(10000);
     }
@@ -482,7 +482,7 @@ START_TEST(a_client_may_start_in_a_subdirectory)
     struct client *client;
 
     config.subdir = "missing";
-    FAILS(fs_connect(&config, NULL, &client, &msg), ENOENT);
+    FAILS(fs_connect(&config, nullptr, &client, &msg), ENOENT);
     ck_assert_ptr_nonnull(strstr(msg.text, "/missing"));
 
     config.subdir = begin(_i);
@@ -517,7 +517,7 @@ int main(void)
         a_long_listing_is_whole_and_may_end_anywhere,
         an_overtaken_exchange_leaves_both_places_in_doubt,
         a_client_may_start_in_a_subdirectory,
-        NULL,
+        nullptr,
     };
     Suite *suite = suite_create("fs");
 

@@ -74,10 +74,10 @@ START_TEST(a_write_clears_setid_bits_as_on_linux)
     user.keeps_setid = false;
     OK(fs_write(&user, file, 0, "x", 1));
     ck_assert_uint_eq(stat_of(&a, ino).st_mode, S_IFREG | 02666);
-    user.is_in_group = NULL;
+    user.is_in_group = nullptr;
     OK(fs_write(&user, file, 0, "x", 1));
     ck_assert_uint_eq(stat_of(&a, ino).st_mode, S_IFREG | 0666);
-    OK(fs_close(file, NULL, NULL));
+    OK(fs_close(file, nullptr, nullptr));
 }
 END_TEST
 
@@ -110,8 +110,8 @@ int __wrap_lease_defer(struct leases *leases,
 {
     struct file *file = committed_meanwhile;
 
-    if (file != NULL) {
-        committed_meanwhile = NULL;
+    if (file != nullptr) {
+        committed_meanwhile = nullptr;
         OK(file_flush(file));
     }
     return __real_lease_defer(leases, op, inos, n_inos);
@@ -131,8 +131,8 @@ START_TEST(an_xattr_keeps_the_mode_that_a_commit_brings_meanwhile)
     OK(fs_setattr(&a, ino, &set, &attr));
     committed_meanwhile = created.file->file;
     OK(fs_setxattr(&a, ino, "user.a", "value", 5, 0));
-    committed_meanwhile = NULL;
-    OK(fs_close(created.file, NULL, NULL));
+    committed_meanwhile = nullptr;
+    OK(fs_close(created.file, nullptr, nullptr));
     ck_assert_uint_eq(stat_of(&a, ino).st_mode, S_IFREG | 0600);
     ck_assert_uint_eq(stat_of(&b, ino).st_mode, S_IFREG | 0600);
 }
@@ -156,12 +156,12 @@ START_TEST(xattrs_are_set_read_listed_and_removed)
     OK(fs_setxattr(&a, ino, "trusted.b", "", 0, 0));
     ck_assert_uint_eq(find(&b, "f"), ino);
 
-    OK(fs_getxattr(&b, ino, "user.a", NULL, 0, &length));
+    OK(fs_getxattr(&b, ino, "user.a", nullptr, 0, &length));
     ck_assert_uint_eq(length, 5);
     FAILS(fs_getxattr(&b, ino, "user.a", value, 4, &length), ERANGE);
     OK(fs_getxattr(&b, ino, "user.a", value, 5, &length));
     ck_assert_mem_eq(value, "value", 5);
-    OK(fs_listxattr(&b, ino, NULL, 0, &length));
+    OK(fs_listxattr(&b, ino, nullptr, 0, &length));
     ck_assert_uint_eq(length, sizeof "user.a" + sizeof "trusted.b");
     FAILS(fs_listxattr(&b, ino, value, length - 1, &length), ERANGE);
     OK(fs_listxattr(&user, ino, value, 64, &length));
@@ -249,13 +249,13 @@ START_TEST(a_large_truncation_frees_its_space_at_once)
     OK(fs_setattr(&a, ino, &set, &attr));
     OK(meta_client_get_attr(a.client->meta, ino, &stored));
     ck_assert_uint_eq(stored.allocated, 0);
-    OK(fs_close(file, NULL, NULL));
+    OK(fs_close(file, nullptr, nullptr));
 }
 END_TEST
 
 static void *close_file(void *file)
 {
-    return fs_close(file, NULL, NULL) == 0 ? NULL : file;
+    return fs_close(file, nullptr, nullptr) == 0 ? nullptr : file;
 }
 
 START_TEST(clients_that_write_each_others_leased_files_do_not_deadlock)
@@ -280,7 +280,7 @@ START_TEST(clients_that_write_each_others_leased_files_do_not_deadlock)
     OK(fs_write(&a, files[0], 0, "new", 3));
     OK(fs_write(&b, files[1], 0, "new", 3));
     for (size_t i = 0; i < 2; i++) {
-        OK(pthread_create(&threads[i], NULL, close_file, files[i]));
+        OK(pthread_create(&threads[i], nullptr, close_file, files[i]));
     }
     for (size_t i = 0; i < 2; i++) {
         void *failed;
@@ -305,7 +305,7 @@ int main(void)
         a_large_truncation_frees_its_space_at_once,
         whole_file_clients_see_the_changes_of_a_leased_file,
         clients_that_write_each_others_leased_files_do_not_deadlock,
-        NULL,
+        nullptr,
     };
     Suite *suite = suite_create("fs_attr");
 

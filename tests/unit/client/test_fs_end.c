@@ -16,13 +16,13 @@ static bool has_thread(const char *line)
     glob_t paths;
 
     /* NOLINTNEXTLINE(concurrency-mt-unsafe) */
-    OK(glob("/proc/self/task/*/comm", 0, NULL, &paths));
+    OK(glob("/proc/self/task/*/comm", 0, nullptr, &paths));
     for (size_t i = 0; i < paths.gl_pathc; i++) {
         FILE *file = fopen(paths.gl_pathv[i], "re");
         char name[32];
 
-        if (file != NULL) {
-            is_found |= fgets(name, sizeof name, file) != NULL &&
+        if (file != nullptr) {
+            is_found |= fgets(name, sizeof name, file) != nullptr &&
                         strcmp(name, line) == 0;
             (void)fclose(file);
         }
@@ -51,7 +51,7 @@ START_TEST(a_failed_disconnect_ends_the_writeback)
     for (uint32_t node = 1; node <= 3; node++) {
         node_world_stop(&world, node);
     }
-    ck_assert_int_ne(fs_close(file, NULL, NULL), 0);
+    ck_assert_int_ne(fs_close(file, nullptr, nullptr), 0);
     ck_assert_int_ne(fs_disconnect(a.client), 0);
     node_world_close(&world);
     ck_assert(!has_thread("data-writeback\n"));

@@ -93,7 +93,7 @@ static Gabion__SavedMount *save(const struct fs_handle *handle,
 
     for (;;) {
         Gabion__SavedMount *saved = SAVED_NEW(arena, saved_mount);
-        int rc = fs_save(a.client, handle, handle != NULL, arena, saved);
+        int rc = fs_save(a.client, handle, handle != nullptr, arena, saved);
 
         if (rc != -EAGAIN || clock_mono_ms() > deadline_ms) {
             OK(rc);
@@ -112,7 +112,7 @@ static void hand_over(bool is_crash, struct fs_handle *handle)
     struct errmsg msg = { "" };
     Gabion__SavedMount *saved;
 
-    if (handle != NULL) {
+    if (handle != nullptr) {
         fs_handle_record(a.client, handle);
     }
     if (is_crash) {
@@ -121,10 +121,10 @@ static void hand_over(bool is_crash, struct fs_handle *handle)
     } else {
         saved = save(handle, &arena);
     }
-    if (handle != NULL) {
+    if (handle != nullptr) {
         fs_closedir(handle->object);
     }
-    saved->session = NULL;
+    saved->session = nullptr;
     start_process();
     for (size_t i = 0; i < saved->n_piece;
          i++) { /* a real successor has the same ledger */
@@ -154,8 +154,8 @@ START_TEST(a_closed_file_still_counts_as_written)
     uint64_t ino = make_file("copy", "data");
 
     OK(fs_sync(a.client));
-    hand_over(_i, NULL);
-    hand_over(true, NULL);
+    hand_over(_i, nullptr);
+    hand_over(true, nullptr);
     ck_assert(inode_info_of(a.client->inodes, ino).was_written);
 }
 END_TEST
@@ -182,7 +182,7 @@ START_TEST(a_successor_keeps_the_rest_of_the_protection_of_originals)
 
     OK(fs_sync(a.client));
     session_promise_broken(session, UINT64_MAX, -EIO, false);
-    saved = save(NULL, &arena)->session;
+    saved = save(nullptr, &arena)->session;
     (void)!session_save(session, &arena, mount); /* which freezes it */
     saved->n_shard = 0;
     OK(session_load(session, saved));
@@ -226,7 +226,7 @@ START_TEST(an_inherited_rename_moves_the_directory)
     struct inode *inode;
 
     OK(fs_sync(a.client));
-    hand_over(_i, NULL);
+    hand_over(_i, nullptr);
     OK(fs_rename(&a, dir, "moved", target, "moved", RENAME_NOREPLACE));
     inode = inode_find(a.client->inodes, ino);
     ck_assert(inode_name_must_move(inode, dir));
@@ -259,7 +259,7 @@ START_TEST(a_lost_create_leaves_no_reference)
     struct fs_created created;
 
     FAILS(fs_cache_create(&a, dir, "taken", 0644, O_WRONLY, &created), ESTALE);
-    hand_over(_i, NULL);
+    hand_over(_i, nullptr);
     fs_forget(a.client, ino, 1);
     ck_assert(!inode_info_of(a.client->inodes, ino).is_referenced);
 }
@@ -272,10 +272,10 @@ START_TEST(a_create_that_loses_again_in_a_successor_succeeds)
     struct fs_created created;
 
     FAILS(fs_cache_create(&a, dir, "taken", 0644, O_WRONLY, &created), ESTALE);
-    hand_over(_i, NULL);
+    hand_over(_i, nullptr);
     OK(fs_cache_create(&a, dir, "taken", 0644, O_WRONLY, &created));
     ck_assert_uint_eq(created.entry.ino, ino);
-    OK(fs_close(created.file, NULL, NULL));
+    OK(fs_close(created.file, nullptr, nullptr));
 }
 END_TEST
 
@@ -288,22 +288,22 @@ START_TEST(a_repeated_call_keeps_its_draft)
 
     fs_record_session(a.client);
     call_begin(2);
-    OK(fs_create(&a, dir, NULL, 0644, O_RDWR | O_TMPFILE, &first));
+    OK(fs_create(&a, dir, nullptr, 0644, O_RDWR | O_TMPFILE, &first));
     call_begin(0);
     ino = first.entry.ino;
     fs_forget(a.client, ino, 1);
-    hand_over(true, NULL);
+    hand_over(true, nullptr);
     ck_assert(inode_orphaned(a.client->inodes, ino)); /* as at a heartbeat */
 
     call_begin(2);
-    OK(fs_create(&a, dir, NULL, 0644, O_RDWR | O_TMPFILE, &again));
+    OK(fs_create(&a, dir, nullptr, 0644, O_RDWR | O_TMPFILE, &again));
     call_begin(0);
     ck_assert_uint_eq(again.entry.ino, ino);
     ck_assert(inode_info_of(a.client->inodes, ino).is_draft);
-    OK(fs_close(again.file, NULL, NULL));
+    OK(fs_close(again.file, nullptr, nullptr));
     fs_forget(a.client, ino, 1);
     ck_assert(!inode_orphaned(a.client->inodes, ino));
-    OK(fs_close(first.file, NULL, NULL));
+    OK(fs_close(first.file, nullptr, nullptr));
 }
 END_TEST
 
@@ -318,7 +318,7 @@ START_TEST(a_call_that_a_full_shard_has_refused_is_repeated)
     FAILS(fs_link(a.client, ino, dir, "new", &entry), ENOSPC);
     call_begin(0);
     refuses_links = false;
-    hand_over(true, NULL);
+    hand_over(true, nullptr);
     call_begin(2);
     OK(fs_link(a.client, ino, dir, "new", &entry));
     call_begin(0);
@@ -351,7 +351,7 @@ START_TEST(the_next_leased_locks_refresh_mappings)
 {
     int64_t before_ms = clock_mono_ms();
 
-    hand_over(_i, NULL);
+    hand_over(_i, nullptr);
     ck_assert(a.client->refresh_until_ms > before_ms);
 }
 END_TEST
@@ -368,7 +368,7 @@ static void set_quota(uint64_t bytes_max)
     op.action = GABION__USAGE_ACTION__USAGE_SET_QUOTA;
     op.quota = &quota;
     OK(CALL_SET_QUOTA(meta_to_shard(b.client->meta, 0), &reply, .op = &op));
-    gabion__change_usage_reply__free_unpacked(reply, NULL);
+    gabion__change_usage_reply__free_unpacked(reply, nullptr);
 }
 
 /* Whether `b` gets this much of the quota, in place of what it had. */
@@ -384,7 +384,7 @@ static bool is_granted(uint64_t bytes)
     OK(CALL_ALLOWANCE(meta_to_inode(b.client->meta, 0), &reply, .claim = claims,
                       .n_claim = 1));
     granted = reply->allowance[0]->bytes;
-    gabion__allowance_reply__free_unpacked(reply, NULL);
+    gabion__allowance_reply__free_unpacked(reply, nullptr);
     return granted == bytes;
 }
 
@@ -431,7 +431,7 @@ START_TEST(inherited_data_keeps_its_room_in_a_quota)
     }
     OK(file_write(file, 0, sizeof data, data, false));
     file_put(file);
-    hand_over(true, NULL);
+    hand_over(true, nullptr);
     await_heartbeat();
     await_room(1000 - sizeof data);
 }
@@ -452,7 +452,7 @@ int main(void)
         a_freed_file_cannot_be_synced,
         the_next_leased_locks_refresh_mappings,
         inherited_data_keeps_its_room_in_a_quota,
-        NULL,
+        nullptr,
     };
     Suite *suite = suite_create("fs_handover");
 

@@ -182,7 +182,7 @@ START_TEST(an_idle_client_sends_only_heartbeats_and_stays_consistent)
     await_cached(&b, changed);
     OK(fs_unlink(a.client, dir, "link"));
     ck_assert_uint_eq(stat_of(&b, changed).st_nlink, 1);
-    OK(fs_close(file, NULL, NULL));
+    OK(fs_close(file, nullptr, nullptr));
 }
 END_TEST
 

@@ -74,8 +74,8 @@ START_TEST(flushed_data_is_seen_by_another_client)
     OK(fs_write(&a, writer, LARGE, "x", 1));
     OK(fs_fsync(writer));
     ck_assert_int_eq(stat_of(&b, ino).st_size, LARGE + 1);
-    OK(fs_close(writer, NULL, NULL));
-    OK(fs_close(reader, NULL, NULL));
+    OK(fs_close(writer, nullptr, nullptr));
+    OK(fs_close(reader, nullptr, nullptr));
 }
 END_TEST
 
@@ -91,8 +91,8 @@ START_TEST(appends_of_two_clients_do_not_overlap)
         OK(fs_append(&a, first, "a", 1));
         OK(fs_append(&b, second, "bb", 2));
     }
-    OK(fs_close(first, NULL, NULL));
-    OK(fs_close(second, NULL, NULL));
+    OK(fs_close(first, nullptr, nullptr));
+    OK(fs_close(second, nullptr, nullptr));
     expect_file(&a, "f", "-abbabbabb");
 }
 END_TEST
@@ -113,9 +113,9 @@ START_TEST(a_copy_has_what_another_client_has_written)
     OK(fs_fsync(writer));
     OK(fs_copy_range(&a, source, 0, target, 0, &length));
     expect_text(target, "newer");
-    OK(fs_close(writer, NULL, NULL));
-    OK(fs_close(source, NULL, NULL));
-    OK(fs_close(target, NULL, NULL));
+    OK(fs_close(writer, nullptr, nullptr));
+    OK(fs_close(source, nullptr, nullptr));
+    OK(fs_close(target, nullptr, nullptr));
 }
 END_TEST
 
@@ -144,8 +144,8 @@ START_TEST(ranges_are_allocated_punched_and_copied)
     FAILS(fs_seek(source, 0, SEEK_DATA, &found), ENXIO);
     FAILS(fs_seek(source, 0, SEEK_CUR, &found), EINVAL);
     FAILS(fs_fallocate(&a, source, FALLOC_FL_INSERT_RANGE, 0, 1), EOPNOTSUPP);
-    OK(fs_close(source, NULL, NULL));
-    OK(fs_close(target, NULL, NULL));
+    OK(fs_close(source, nullptr, nullptr));
+    OK(fs_close(target, nullptr, nullptr));
 }
 END_TEST
 
@@ -212,9 +212,9 @@ START_TEST(cached_pages_are_invalidated_by_a_remote_write)
 
     writer = open_file(&a, ino, O_WRONLY);
     OK(fs_write(&a, writer, 0, "new", 3));
-    OK(fs_close(writer, NULL, NULL));
+    OK(fs_close(writer, nullptr, nullptr));
     OK(await_result(&invalidation));
-    OK(fs_close(reader, NULL, NULL));
+    OK(fs_close(reader, nullptr, nullptr));
     fs_cache_detach(b.client);
     OK(fs_disconnect(b.client));
 }
@@ -238,9 +238,9 @@ START_TEST(an_append_that_does_not_continue_times_out)
     OK(fs_cache_write(&a, first, &io, "a", note_written));
     OK(await_result(&result));
     OK(fs_append(&b, second, "b", 1));
-    OK(fs_close(second, NULL, NULL));
+    OK(fs_close(second, nullptr, nullptr));
     expect_file(&b, "f", "ab");
-    OK(fs_close(first, NULL, NULL));
+    OK(fs_close(first, nullptr, nullptr));
 }
 END_TEST
 
@@ -253,7 +253,7 @@ int main(void)
         a_copy_has_what_another_client_has_written,
         ranges_are_allocated_punched_and_copied,
         cached_pages_are_invalidated_by_a_remote_write,
-        NULL,
+        nullptr,
     };
     Suite *suite = suite_create("fs_io");
     TCase *calls = add_fs_tests(suite, tests);

@@ -85,9 +85,9 @@ START_TEST(only_one_client_uses_a_wal_index)
         OK(try_lock(a, first, lock));
         ck_assert_int_eq(try_lock(b, second, lock), i == 0 ? -ENOLCK : 0);
         OK(try_lock(a, first, neighbor));
-        OK(fs_close(first, NULL, NULL));
+        OK(fs_close(first, nullptr, nullptr));
         OK(try_lock(b, second, lock));
-        OK(fs_close(second, NULL, NULL));
+        OK(fs_close(second, nullptr, nullptr));
     }
 }
 END_TEST
@@ -123,8 +123,8 @@ START_TEST(the_next_lock_holder_sees_what_was_written)
     OK(fs_flush(second, lock.owner));
     OK(fs_getlk(first, &(struct fs_lock){ .type = F_WRLCK }, &conflict));
     ck_assert_int_eq(conflict.type, F_UNLCK);
-    OK(fs_close(first, NULL, NULL));
-    OK(fs_close(second, NULL, NULL));
+    OK(fs_close(first, nullptr, nullptr));
+    OK(fs_close(second, nullptr, nullptr));
 }
 END_TEST
 
@@ -152,7 +152,7 @@ START_TEST(flock_lasts_until_close_and_allows_appends)
     OK(fs_close(first, store_result, &result));
     OK(result);
     OK(try_lock(b, second, lock));
-    OK(fs_close(second, NULL, NULL));
+    OK(fs_close(second, nullptr, nullptr));
 }
 END_TEST
 
@@ -170,7 +170,7 @@ START_TEST(a_client_knows_whether_it_holds_a_lock)
         ck_assert(file_locks_any_held(a.client->locks));
         OK(try_lock(a, file, unlock));
     }
-    OK(fs_close(file, NULL, NULL));
+    OK(fs_close(file, nullptr, nullptr));
     ck_assert(!file_locks_any_held(a.client->locks));
 }
 END_TEST
@@ -186,7 +186,7 @@ START_TEST(a_lock_is_retried_if_the_leaders_disk_fails)
     fails_next_count = true;
     OK(try_lock(b, file, lock));
     ck_assert(!fails_next_count);
-    OK(fs_close(file, NULL, NULL));
+    OK(fs_close(file, nullptr, nullptr));
 }
 END_TEST
 
@@ -198,7 +198,7 @@ int main(void)
         flock_lasts_until_close_and_allows_appends,
         a_client_knows_whether_it_holds_a_lock,
         a_lock_is_retried_if_the_leaders_disk_fails,
-        NULL,
+        nullptr,
     };
     Suite *suite = suite_create("fs_lock");
 

@@ -52,11 +52,11 @@ int __wrap_meta_client_submit(struct meta_client *client,
             return -ENOSPC;
         }
     }
-    if (first->replays != 0 && before_replayed != NULL &&
+    if (first->replays != 0 && before_replayed != nullptr &&
         first->body_case != GABION__OP__BODY_GIVE_LEASES) {
         void (*action)(void) = before_replayed;
 
-        before_replayed = NULL;
+        before_replayed = nullptr;
         action();
     }
     return __real_meta_client_submit(client, submission, ret_reply);
@@ -103,7 +103,7 @@ static void warm_up(void)
                    session_feature_level(session, 0) >= FEATURE_LEVEL_JOURNALS;
         OK(fs_write(&a, created.file, 0, large, sizeof large));
         OK(fs_fsync(created.file));
-        OK(fs_close(created.file, NULL, NULL));
+        OK(fs_close(created.file, nullptr, nullptr));
         OK(fs_unlink(a.client, dir, "warm"));
         OK(fs_sync(a.client));
     }
@@ -122,7 +122,7 @@ static void set_up(void)
 
 static void tear_down(void)
 {
-    silenced = NULL;
+    silenced = nullptr;
     end_process(mount);
     arena_close(&arena);
 }
@@ -145,7 +145,7 @@ static void wake_mount(void)
 {
     int64_t deadline_ms = clock_mono_ms() + NODE_WORLD_PATIENCE_MS;
 
-    silenced = NULL;
+    silenced = nullptr;
     while (fs_sync(mount.client) != 0) {
         ck_assert_int_lt(clock_mono_ms(), deadline_ms);
     }
@@ -204,7 +204,7 @@ static void write_file(const struct fs_caller *caller,
     struct fs_file *file = open_file(caller, ino, O_WRONLY);
 
     OK(fs_write(caller, file, 0, text, strlen(text)));
-    OK(fs_close(file, NULL, NULL));
+    OK(fs_close(file, nullptr, nullptr));
 }
 
 static void truncate_file(uint64_t ino, uint64_t size)
@@ -301,7 +301,7 @@ START_TEST(a_stale_journal_leaves_newer_data_of_its_mount)
         before_replayed = save_and_overwrite;
     }
     OK(replay(journal));
-    ck_assert(before_replayed == NULL);
+    ck_assert(before_replayed == nullptr);
     expect_moved("later");
 }
 END_TEST
@@ -324,8 +324,8 @@ START_TEST(a_file_that_the_mount_has_removed_stays_away)
     OK(replay(journal));
     expect_file(&b, "held", "open");
     ck_assert_uint_eq(count_names(), 1);
-    silenced = NULL;
-    (void)!fs_close(held, NULL, NULL);
+    silenced = nullptr;
+    (void)!fs_close(held, nullptr, nullptr);
 }
 END_TEST
 
@@ -345,8 +345,8 @@ START_TEST(a_stale_journal_does_not_undo_a_truncation)
     stop_mount();
     OK(replay(journal));
     expect_file(&b, "cut", _i == 0 ? "" : "d");
-    silenced = NULL;
-    (void)!fs_close(file, NULL, NULL);
+    silenced = nullptr;
+    (void)!fs_close(file, nullptr, nullptr);
 }
 END_TEST
 
@@ -445,7 +445,7 @@ static void change_at_random(uint64_t random, unsigned step)
         struct fs_file *file = open_file(&a, model->ino, O_WRONLY);
 
         OK(fs_fsync(file));
-        OK(fs_close(file, NULL, NULL));
+        OK(fs_close(file, nullptr, nullptr));
     }
 }
 
@@ -496,7 +496,7 @@ int main(void)
         a_stale_journal_leaves_newer_data_of_its_mount,
         a_stale_journal_does_not_undo_a_truncation,
         a_full_cluster_stops_a_replay_before_its_removals,
-        NULL,
+        nullptr,
     };
     Suite *suite = suite_create("fs_replay");
     TCase *tests = add_fs_tests(suite, twice);

@@ -197,7 +197,7 @@ static void serve(struct rpc_request *rpc, void *context)
     if (fake->expiry_ahead_s != 0) {
         reply.expiry_ns = clock_local_ns() + fake->expiry_ahead_s * NS_PER_S;
     }
-    rpc_reply(rpc, &reply.base, NULL, 0, 0);
+    rpc_reply(rpc, &reply.base, nullptr, 0, 0);
 }
 
 static struct cluster_map *get_map(void *context)
@@ -229,11 +229,11 @@ static void setup(void)
 
 static void stop_node(size_t index)
 {
-    if (fakes[index].server != NULL) {
+    if (fakes[index].server != nullptr) {
         rpc_server_stop(fakes[index].server, 0);
     }
     rpc_server_free(fakes[index].server);
-    fakes[index].server = NULL;
+    fakes[index].server = nullptr;
 }
 
 static void teardown(void)
@@ -269,7 +269,7 @@ static void await_result(int rc, int ahead_s)
            (rc == 0 && !is_ahead(now_ns, ahead_s))) {
         ck_assert_int_lt(clock_mono_ms(), until_ms);
         agreed_time_refresh(agreed);
-        (void)poll(NULL, 0, 20);
+        (void)poll(nullptr, 0, 20);
     }
 }
 
@@ -370,7 +370,7 @@ START_TEST(a_large_cluster_reads_more_clocks_until_the_vote_is_clear)
     int64_t boot_ns;
 
     ck_assert_ptr_nonnull(nodes);
-    agreed = NULL;
+    agreed = nullptr;
     fakes[1].ahead_s = DAY;
     for (uint32_t i = 0; i < large.n_nodes; i++) {
         nodes[i] = (struct cluster_node){ .id = i + 1,

@@ -68,10 +68,10 @@ static int get_map(size_t n_seeds,
                                          .n_seeds = n_seeds,
                                          .cluster = cluster,
                                          .deadline_ms = clock_mono_ms() + ms };
-    struct cluster_map *map = NULL;
+    struct cluster_map *map = nullptr;
     int rc = cluster_client_get_map(world.rpc, &query, &map, msg);
 
-    ck_assert(rc == 0 ? map->id == NODE_WORLD_CLUSTER : map == NULL);
+    ck_assert(rc == 0 ? map->id == NODE_WORLD_CLUSTER : map == nullptr);
     cluster_map_unref(map);
     return rc;
 }
@@ -112,7 +112,7 @@ static void serve_old_map(struct rpc_request *rpc, void *context)
 
     gabion__get_map_reply__init(&reply);
     reply.map = context;
-    rpc_reply(rpc, &reply.base, NULL, 0, 0);
+    rpc_reply(rpc, &reply.base, nullptr, 0, 0);
 }
 
 START_TEST(an_older_node_is_reported_unless_another_has_the_map)
@@ -138,7 +138,7 @@ START_TEST(an_older_node_is_reported_unless_another_has_the_map)
     ck_assert_msg(get_map(2, 0, PATIENCE_MS, &msg) == 0, "%s", msg.text);
     rpc_server_stop(server, 0);
     rpc_server_free(server);
-    gabion__cluster_map__free_unpacked(old, NULL);
+    gabion__cluster_map__free_unpacked(old, nullptr);
     cluster_map_unref(map);
 }
 END_TEST

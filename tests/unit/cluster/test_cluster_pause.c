@@ -63,7 +63,7 @@ static void serve(struct rpc_request *rpc, void *context)
     } else if (!atomic_exchange(&fake.is_paused[request->shard], false)) {
         reply.error = ESTALE;
     }
-    rpc_reply(rpc, &reply.base, NULL, 0, 0);
+    rpc_reply(rpc, &reply.base, nullptr, 0, 0);
 }
 
 static int capture(struct cluster_pause *pause, struct errmsg *why)
@@ -76,7 +76,7 @@ static int capture(struct cluster_pause *pause, struct errmsg *why)
 
 static void setup(void)
 {
-    const struct rpc_binding method = { &rpc_meta_pause, serve, NULL };
+    const struct rpc_binding method = { &rpc_meta_pause, serve, nullptr };
     char path[] = "/tmp/gabion-test-pause-XXXXXX";
     int fd = mkstemp(path);
 

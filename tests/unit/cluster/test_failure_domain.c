@@ -31,11 +31,11 @@ static Gabion__ClusterMap *map;
 
 static void teardown(void)
 {
-    if (map != NULL) {
-        ck_assert_int_eq(validate_cluster_map(map, NULL), 0);
-        gabion__cluster_map__free_unpacked(map, NULL);
+    if (map != nullptr) {
+        ck_assert_int_eq(validate_cluster_map(map, nullptr), 0);
+        gabion__cluster_map__free_unpacked(map, nullptr);
     }
-    map = NULL;
+    map = nullptr;
 }
 
 /* Form a cluster. `hosts` has a letter for each node, and `zones`, if not NULL,
@@ -45,7 +45,7 @@ static void form(const char *hosts, const char *zones, bool by_host)
     char path[] = "/tmp/gabion-test-failure-domain-XXXXXX";
     FILE *file = fdopen(mkstemp(path), "w");
     struct initial_member founders[NODES_MAX];
-    struct cluster_map *conf = NULL;
+    struct cluster_map *conf = nullptr;
     struct errmsg msg = { "" };
     Gabion__Formation *choice;
 
@@ -54,7 +54,7 @@ static void form(const char *hosts, const char *zones, bool by_host)
     (void)fputs("[cluster]\nid=0123456789abcdef\n", file);
     for (uint32_t i = 0; hosts[i] != '\0'; i++) {
         (void)fprintf(file, "[node %u]\naddress=%c:%u\nzone=%c\n", i + 1,
-                      hosts[i], i + 1, zones != NULL ? zones[i] : '0');
+                      hosts[i], i + 1, zones != nullptr ? zones[i] : '0');
         founders[i] =
             (struct initial_member){ .node = i + 1, .incarnation = i + 1 };
     }
@@ -64,8 +64,8 @@ static void form(const char *hosts, const char *zones, bool by_host)
     choice = formation_choice_new(conf, founders, by_host);
     ck_assert_ptr_nonnull(choice);
     map = choice->map;
-    choice->map = NULL;
-    gabion__formation__free_unpacked(choice, NULL);
+    choice->map = nullptr;
+    gabion__formation__free_unpacked(choice, nullptr);
     cluster_map_unref(conf);
 }
 
@@ -209,7 +209,7 @@ static const char *const layouts[] = { THREE_BY_FOUR, "abcabcabc", "aabbcc",
 
 START_TEST(a_new_cluster_is_spread_over_its_hosts)
 {
-    form(layouts[_i], NULL, true);
+    form(layouts[_i], nullptr, true);
     expect_spread();
 }
 END_TEST
@@ -217,8 +217,8 @@ END_TEST
 static const struct {
     const char *hosts;
     const char *zones;
-} unaffected[] = { { "aaaaaaaa", NULL },
-                   { "abcdefgh", NULL },
+} unaffected[] = { { "aaaaaaaa", nullptr },
+                   { "abcdefgh", nullptr },
                    { "aaaaaaaa", "11220000" },
                    { "aabbccdd", "12341234" } };
 
@@ -258,7 +258,7 @@ END_TEST
 
 START_TEST(a_cluster_that_grows_from_one_host_becomes_spread)
 {
-    form("aaaaaa", NULL, false);
+    form("aaaaaa", nullptr, false);
     for (const char *host = "bbcc"; *host != '\0'; host++) {
         add_node(*host);
         expect_spread();
@@ -269,15 +269,15 @@ END_TEST
 
 START_TEST(the_nodes_of_a_new_host_share_its_replicas)
 {
-    struct cluster_map *decoded = NULL;
+    struct cluster_map *decoded = nullptr;
 
-    form(THREE_BY_FOUR, NULL, true);
+    form(THREE_BY_FOUR, nullptr, true);
     for (uint32_t id = 13; id <= 16; id++) {
         add_node('d');
         ck_assert_int_eq(map_spread_within_host(map, id), 0);
         expect_spread();
     }
-    ck_assert_int_eq(cluster_map_decode(map, &decoded, NULL), 0);
+    ck_assert_int_eq(cluster_map_decode(map, &decoded, nullptr), 0);
     for (uint32_t id = 13; id <= 16; id++) {
         ck_assert_uint_eq(cluster_map_count_replicas(decoded, id),
                           N_SHARDS / 4);
@@ -288,7 +288,7 @@ END_TEST
 
 START_TEST(a_cluster_stays_spread_as_nodes_come_and_go)
 {
-    form(layouts[_i], NULL, true);
+    form(layouts[_i], nullptr, true);
     for (uint64_t step = 0; step < 30; step++) {
         uint64_t random = mix64(step * 100 + (uint64_t)_i + 1);
         uint32_t id = 1 + (uint32_t)(random >> 8) % (uint32_t)map->n_node;
@@ -368,7 +368,7 @@ static unsigned most_in_a_zone(const uint32_t *nodes, size_t n)
 
 START_TEST(zones_change_by_host_and_move_blocks_and_replicas)
 {
-    form("aabbccddeeffgghh", NULL, true);
+    form("aabbccddeeffgghh", nullptr, true);
     ck_assert_int_eq(set_zone("Rack1", 1, 3), 0);
     ck_assert_int_eq(set_zone("rack1", 2, 4), -EALREADY);
     ck_assert_int_eq(set_zone("rack1", 5, 7), 0);
@@ -394,7 +394,7 @@ START_TEST(an_older_cluster_keeps_its_placement_until_it_is_spread)
     uint32_t *before;
     uint32_t *after;
 
-    form(THREE_BY_FOUR, NULL, false);
+    form(THREE_BY_FOUR, nullptr, false);
     ck_assert(!failure_domain_is_spread(map));
     ck_assert_int_eq(map_rearrange(map), -EALREADY);
     before = copy_table();
@@ -418,7 +418,7 @@ START_TEST(spreading_leaves_enough_blocks_where_older_mounts_look)
 {
     uint32_t *before;
 
-    form(layouts[_i], NULL, false);
+    form(layouts[_i], nullptr, false);
     before = copy_table();
     ck_assert_int_eq(spread(), 0);
     expect_spread();
@@ -440,7 +440,7 @@ END_TEST
 START_TEST(a_recovered_replica_is_not_moved)
 {
     for (uint32_t node = 1; node <= strlen(THREE_BY_FOUR); node++) {
-        form(THREE_BY_FOUR, NULL, true);
+        form(THREE_BY_FOUR, nullptr, true);
         for (uint32_t shard = 0; shard < N_SHARDS; shard++) {
             ck_assert_int_eq(map_edit_reclaim(map, shard, node, 99), 0);
         }
@@ -464,7 +464,7 @@ static int losable_hosts(uint32_t down, uint64_t n_repair)
                                      .n_shards = N_SHARDS };
     int n;
 
-    ck_assert_int_eq(cluster_map_decode(map, &status.map, NULL), 0);
+    ck_assert_int_eq(cluster_map_decode(map, &status.map, nullptr), 0);
     for (uint32_t i = 0; i < map->n_node; i++) {
         node_states[i] =
             (struct node_status){ .id = i + 1,
@@ -504,7 +504,7 @@ static const struct {
 
 START_TEST(status_counts_the_hosts_that_may_fail)
 {
-    form(tolerances[_i].hosts, NULL, true);
+    form(tolerances[_i].hosts, nullptr, true);
     ck_assert_int_eq(
         losable_hosts(tolerances[_i].down, tolerances[_i].n_repair),
         tolerances[_i].n_losable);
@@ -532,12 +532,12 @@ static const struct {
     uint32_t weight;  /* that the last disk should get */
     const char *hint; /* with equal weights; NULL: none */
 } small_disks[] = {
-    { "abcdef", 1000, 100, NULL },
+    { "abcdef", 1000, 100, nullptr },
     { "abcdef", 2, 1,
       "node 6 (2.00 GiB) limits the capacity: it is full at 8.00 GiB" },
     { "abcdef", 2, 1, "a larger disk" },
     { "abcdefgh", 250, 25, "gabion node weight 8 auto" },
-    { "abcdefgh", 3000, 300, NULL },
+    { "abcdefgh", 3000, 300, nullptr },
     { "aaaaaabbbbbbcc", 1000, 100, "add disks or hosts" },
 };
 
@@ -545,13 +545,13 @@ START_TEST(a_disk_is_weighed_by_its_size_and_named_if_it_limits_the_rest)
 {
     struct node_space nodes[NODES_MAX];
     const char *hint = small_disks[_i].hint;
-    struct cluster_map *decoded = NULL;
+    struct cluster_map *decoded = nullptr;
     struct errmsg warning = { "" };
     struct cluster_space space;
 
-    form(small_disks[_i].hosts, NULL, true);
+    form(small_disks[_i].hosts, nullptr, true);
     space = list_disks(nodes, small_disks[_i].last_gib);
-    ck_assert_int_eq(cluster_map_decode(map, &decoded, NULL), 0);
+    ck_assert_int_eq(cluster_map_decode(map, &decoded, nullptr), 0);
     ck_assert_uint_eq(
         cluster_space_weigh(&space, decoded, small_disks[_i].last_gib << 30),
         small_disks[_i].weight);
@@ -559,16 +559,17 @@ START_TEST(a_disk_is_weighed_by_its_size_and_named_if_it_limits_the_rest)
     for (size_t i = 0; i < decoded->n_nodes; i++) {
         decoded->nodes[i].weight_source = GABION__WEIGHT_SOURCE__WEIGHT_FIXED;
     }
-    ck_assert(bottleneck_describe(&space, decoded, &warning) == (hint != NULL));
-    ck_assert_msg(hint == NULL || strstr(warning.text, hint) != NULL, "%s",
-                  warning.text);
+    ck_assert(bottleneck_describe(&space, decoded, &warning) ==
+              (hint != nullptr));
+    ck_assert_msg(hint == nullptr || strstr(warning.text, hint) != nullptr,
+                  "%s", warning.text);
     cluster_map_unref(decoded);
 }
 END_TEST
 
 START_TEST(an_older_cluster_keeps_its_weights)
 {
-    form("abcdef", NULL, false);
+    form("abcdef", nullptr, false);
     ck_assert_int_eq(map_edit_announce(map, 1, 77, "a:1"), 0);
     for (size_t i = 0; i < map->n_node; i++) {
         ck_assert_int_eq(map->node[i]->weight_source,
@@ -579,7 +580,7 @@ END_TEST
 
 START_TEST(status_counts_by_the_real_placement)
 {
-    form(THREE_BY_FOUR, NULL, false);
+    form(THREE_BY_FOUR, nullptr, false);
     ck_assert_int_eq(losable_hosts(0, 0), 0);
     ck_assert_int_eq(spread(), 0);
     ck_assert_int_eq(losable_hosts(0, 0), 1);
@@ -599,7 +600,7 @@ int main(void)
     int n_layouts = sizeof layouts / sizeof *layouts;
 
     tcase_set_timeout(tcase, 120);
-    tcase_add_checked_fixture(tcase, NULL, teardown);
+    tcase_add_checked_fixture(tcase, nullptr, teardown);
     tcase_add_test(tcase, spellings_of_one_host_are_one_host);
     tcase_add_loop_test(tcase, a_new_cluster_is_spread_over_its_hosts, 0,
                         n_layouts);

@@ -135,15 +135,15 @@ static void repair_until(struct world *world, double end)
         scenario->rebuild * scenario->n_nodes / (N_LISTS * n) / speed;
 
     while (world->now < end) {
-        if (world->rebuilding == NULL) {
+        if (world->rebuilding == nullptr) {
             double next = choose_block(world);
 
             world->rebuilt = world->now + ticks;
             world->now =
-                world->rebuilding != NULL ? world->now : fmin(next, end);
+                world->rebuilding != nullptr ? world->now : fmin(next, end);
         } else if ((world->now = fmin(world->rebuilt, end)) < end) {
             *world->rebuilding = 0;
-            world->rebuilding = NULL;
+            world->rebuilding = nullptr;
         }
     }
 }
@@ -203,7 +203,7 @@ END_TEST
 START_TEST(one_node_rebuilds_a_list)
 {
     const struct loss_model large = {
-        loss_model_assume(NULL), 2000, 4, 2, 4096, 0, 20e12
+        loss_model_assume(nullptr), 2000, 4, 2, 4096, 0, 20e12
     };
     const struct loss_model larger = {
         large.assumed, 4000, 4, 2, 8192, 0, 20e12

@@ -44,7 +44,7 @@ static void serve(struct rpc_request *rpc, void *context)
         reply.error = ENOENT;
         reply.detail = stub_text("no such inode");
     }
-    rpc_reply(rpc, &reply.base, NULL, 0, 0);
+    rpc_reply(rpc, &reply.base, nullptr, 0, 0);
 }
 
 /* All nodes of the map are the one server. */
@@ -68,7 +68,7 @@ static void load_map(bool has_two_nodes)
 
 static void setup(void)
 {
-    const struct rpc_binding method = { &rpc_meta_get_attr, serve, NULL };
+    const struct rpc_binding method = { &rpc_meta_get_attr, serve, nullptr };
 
     n_calls = 0;
     n_refusals = 0;
@@ -116,7 +116,7 @@ START_TEST(addressed_request_reaches_the_leader_despite_false_hints)
     ck_assert_uint_eq(reply->attr->ino, 7);
     ck_assert_uint_eq(reply->attr->size, map->id);
     ck_assert_uint_eq(reply->attr->uid, 1);
-    gabion__attr_reply__free_unpacked(reply, NULL);
+    gabion__attr_reply__free_unpacked(reply, nullptr);
 }
 END_TEST
 
@@ -139,7 +139,7 @@ START_TEST(search_ends_at_the_deadline)
     n_refusals = INT32_MAX;
     call.timeout_ms = 120;
     call.unreachable_text = "no leader";
-    ck_assert_int_eq(CALL_GET_ATTR(to_leader(&call), NULL, .ino = 7),
+    ck_assert_int_eq(CALL_GET_ATTR(to_leader(&call), nullptr, .ino = 7),
                      -EHOSTUNREACH);
     ck_assert_int_le(n_calls, 3); /* it has rested between them */
     ck_assert_uint_eq(replier, 0);
@@ -155,7 +155,7 @@ START_TEST(search_rests_in_a_circle_of_hints)
     n_refusals = INT32_MAX;
     call.map = map;
     call.timeout_ms = 500;
-    ck_assert_int_eq(CALL_GET_ATTR(to_leader(&call), NULL, .ino = 7),
+    ck_assert_int_eq(CALL_GET_ATTR(to_leader(&call), nullptr, .ino = 7),
                      -EHOSTUNREACH);
     ck_assert_int_le(n_calls, 15);
 }
@@ -171,7 +171,7 @@ START_TEST(abort_prevents_only_the_next_attempt)
 {
     n_refusals = _i;
     call.should_abort = has_called;
-    ck_assert_int_eq(CALL_GET_ATTR(to_leader(&call), NULL, .ino = 7),
+    ck_assert_int_eq(CALL_GET_ATTR(to_leader(&call), nullptr, .ino = 7),
                      _i == 0 ? 0 : -ECANCELED);
     ck_assert_int_eq(n_calls, 1);
 }
@@ -183,9 +183,11 @@ START_TEST(node_gets_one_attempt)
         NODE_CALL(call.rpc, map->id, 1, map->nodes->address, PATIENCE_MS);
 
     n_refusals = 1;
-    ck_assert_int_eq(CALL_GET_ATTR(to_node(&node), NULL, .ino = 7), -EREMCHG);
+    ck_assert_int_eq(CALL_GET_ATTR(to_node(&node), nullptr, .ino = 7),
+                     -EREMCHG);
     ck_assert(node.has_replied);
-    ck_assert_int_eq(CALL_READ_LINK(to_node(&node), NULL, .ino = 7), -ENOSYS);
+    ck_assert_int_eq(CALL_READ_LINK(to_node(&node), nullptr, .ino = 7),
+                     -ENOSYS);
     ck_assert(!node.has_replied);
 }
 END_TEST

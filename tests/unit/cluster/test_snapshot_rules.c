@@ -44,7 +44,7 @@ static void take(int64_t time_ms)
 
 static void run_for(int64_t length_ms)
 {
-    ck_assert_int_eq(snapshot_schedule_check(&schedule, NULL), 0);
+    ck_assert_int_eq(snapshot_schedule_check(&schedule, nullptr), 0);
     for (int64_t t = FRIDAY_MS; t <= FRIDAY_MS + length_ms;
          t = snapshot_schedule_next(&schedule, t)) {
         take(t + 250);
@@ -82,14 +82,14 @@ START_TEST(schedule_that_would_reach_the_limit_is_refused)
 {
     schedule.every_s = 60;
     schedule.last = SNAPSHOTS_PER_SCHEDULE_MAX - 1;
-    ck_assert_int_eq(snapshot_schedule_check(&schedule, NULL), 0);
+    ck_assert_int_eq(snapshot_schedule_check(&schedule, nullptr), 0);
     schedule.daily = 1;
-    ck_assert_int_eq(snapshot_schedule_check(&schedule, NULL), -EINVAL);
+    ck_assert_int_eq(snapshot_schedule_check(&schedule, nullptr), -EINVAL);
     schedule.last = 1;
     schedule.lock_s = 12 * 3600;
-    ck_assert_int_eq(snapshot_schedule_check(&schedule, NULL), 0);
+    ck_assert_int_eq(snapshot_schedule_check(&schedule, nullptr), 0);
     schedule.lock_s = 24 * 3600;
-    ck_assert_int_eq(snapshot_schedule_check(&schedule, NULL), -EINVAL);
+    ck_assert_int_eq(snapshot_schedule_check(&schedule, nullptr), -EINVAL);
 }
 END_TEST
 
@@ -98,11 +98,11 @@ START_TEST(lock_ends_only_by_an_agreed_time)
     Gabion__Snapshot snapshot;
 
     gabion__snapshot__init(&snapshot);
-    ck_assert_int_eq(snapshot_check_delete(&snapshot, 0, NULL), 0);
+    ck_assert_int_eq(snapshot_check_delete(&snapshot, 0, nullptr), 0);
     snapshot.locked_until_ms = 1000;
-    ck_assert_int_eq(snapshot_check_delete(&snapshot, 0, NULL), -EPERM);
-    ck_assert_int_eq(snapshot_check_delete(&snapshot, 999, NULL), -EPERM);
-    ck_assert_int_eq(snapshot_check_delete(&snapshot, 1000, NULL), 0);
+    ck_assert_int_eq(snapshot_check_delete(&snapshot, 0, nullptr), -EPERM);
+    ck_assert_int_eq(snapshot_check_delete(&snapshot, 999, nullptr), -EPERM);
+    ck_assert_int_eq(snapshot_check_delete(&snapshot, 1000, nullptr), 0);
 }
 END_TEST
 
@@ -125,9 +125,9 @@ START_TEST(each_rank_has_room_when_the_lower_ones_have_none)
     Gabion__ListSnapshotsReply list = repeat(&one, 4700);
 
     for (enum snapshot_rank rank = 0; rank <= SNAPSHOT_UNDOING; rank++) {
-        ck_assert_int_eq(snapshot_check_limits(&list, rank, NULL), 0);
+        ck_assert_int_eq(snapshot_check_limits(&list, rank, nullptr), 0);
         list = repeat(&one, (size_t)(4 + rank) * (_i == 0 ? 4096 : 2048));
-        ck_assert_int_eq(snapshot_check_limits(&list, rank, NULL), -EDQUOT);
+        ck_assert_int_eq(snapshot_check_limits(&list, rank, nullptr), -EDQUOT);
     }
 }
 END_TEST
@@ -168,7 +168,7 @@ END_TEST
 START_TEST(shorter_rules_spare_the_present_snapshots_for_a_day)
 {
     const Gabion__SnapshotSchedule *const olds[] = {
-        NULL,
+        nullptr,
         &(Gabion__SnapshotSchedule){ .every_s = 60, .last = 4 },
         &(Gabion__SnapshotSchedule){ .every_s = 61, .last = 3 },
         &(Gabion__SnapshotSchedule){ .every_s = 60, .last = 3, .monthly = 1 },
@@ -209,7 +209,7 @@ int main(void)
     TCase *tcase = tcase_create("snapshot_rules");
 
     tcase_set_timeout(tcase, 60);
-    tcase_add_checked_fixture(tcase, setup, NULL);
+    tcase_add_checked_fixture(tcase, setup, nullptr);
     tcase_add_test(tcase, first_snapshot_of_each_period_is_kept);
     tcase_add_loop_test(tcase, step_of_the_clock_costs_one_snapshot, 0, 2);
     tcase_add_test(tcase, schedule_that_would_reach_the_limit_is_refused);

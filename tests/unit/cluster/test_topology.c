@@ -102,7 +102,7 @@ START_TEST(a_delta_is_small_and_fits_only_its_own_base)
     ck_assert_int_eq(map_delta_apply(&maps[0], delta, &result), 0);
     ck_assert(result->version == 8 && result->n_placement == N_ENTRIES);
     ck_assert_mem_eq(result->placement, tables[1], sizeof tables[1]);
-    gabion__cluster_map__free_unpacked(result, NULL);
+    gabion__cluster_map__free_unpacked(result, nullptr);
 
     for (size_t size = 0; size < delta.len; size = 4 * size + 1) {
         ck_assert_int_eq(

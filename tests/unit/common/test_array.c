@@ -12,7 +12,7 @@
 START_TEST(grow_makes_room_and_keeps_the_elements)
 {
     static const size_t targets[] = { 100, 0, 70, 32, 33, 300 };
-    uint64_t *items = NULL;
+    uint64_t *items = nullptr;
     size_t n = 0;
 
     for (size_t t = 0; t < sizeof targets / sizeof targets[0]; t++) {
@@ -32,7 +32,7 @@ END_TEST
 
 START_TEST(reserve_at_least_doubles_and_never_shrinks)
 {
-    uint64_t *items = NULL;
+    uint64_t *items = nullptr;
     size_t capacity = 0;
 
     ck_assert_int_eq(ARRAY_RESERVE(&items, &capacity, 10), 0);
@@ -50,7 +50,7 @@ END_TEST
 
 START_TEST(an_overflow_leaves_the_array_unchanged)
 {
-    uint64_t *items = NULL;
+    uint64_t *items = nullptr;
     size_t capacity = 0;
 
     ck_assert_int_eq(ARRAY_RESERVE(&items, &capacity, 1), 0);

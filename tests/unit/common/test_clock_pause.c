@@ -24,7 +24,7 @@ static void be_paused(void)
         (void)kill(self, SIGCONT);
         _exit(0);
     }
-    ck_assert_int_eq(waitpid(child, NULL, 0), child);
+    ck_assert_int_eq(waitpid(child, nullptr, 0), child);
 }
 
 START_TEST(pause_counts_for_leases_but_not_for_deadlines)

@@ -58,7 +58,7 @@ START_TEST(a_merge_takes_the_coarser_shift)
         coarse_set_may_contain(&set, 16) && coarse_set_may_contain(&set, 47) &&
         coarse_set_may_contain(&set, 100) && coarse_set_may_contain(&set, 200));
     ck_assert(!coarse_set_may_contain(&set, 48));
-    coarse_set_merge(&set, NULL, 0, 1000);
+    coarse_set_merge(&set, nullptr, 0, 1000);
     coarse_set_merge(&set, (uint64_t[]){ 200 }, 1, 0);
     ck_assert(coarse_set_may_contain(&set, 48));
 }
@@ -70,7 +70,7 @@ int main(void)
     TCase *tcase = tcase_create("coarse_set");
 
     tcase_set_timeout(tcase, 60);
-    tcase_add_checked_fixture(tcase, NULL, teardown);
+    tcase_add_checked_fixture(tcase, nullptr, teardown);
     tcase_add_test(tcase, a_small_set_is_exact);
     tcase_add_test(tcase, a_large_set_is_bounded_and_loses_nothing);
     tcase_add_test(tcase, long_runs_stay_apart_from_other_numbers);

@@ -12,9 +12,9 @@
 #define TEXT_SIZE   128
 
 static const struct option options[] = {
-    { "config", required_argument, NULL, 'c' },
-    { "force", no_argument, NULL, 'f' },
-    { NULL, 0, NULL, 0 },
+    { "config", required_argument, nullptr, 'c' },
+    { "force", no_argument, nullptr, 'f' },
+    { nullptr, 0, nullptr, 0 },
 };
 
 /* Split `text` at its spaces. Returns argc. */
@@ -22,10 +22,10 @@ static int split(char *text, char **argv)
 {
     int argc = 0;
 
-    while (text != NULL) {
+    while (text != nullptr) {
         argv[argc++] = strsep(&text, " ");
     }
-    argv[argc] = NULL;
+    argv[argc] = nullptr;
     return argc;
 }
 
@@ -71,7 +71,7 @@ static void check_line(size_t i)
         size_t n = strlen(results);
 
         results[n++] = (char)(key == COMMAND_LINE_OPERAND ? '.' : key);
-        if (line.value != NULL) {
+        if (line.value != nullptr) {
             (void)snprintf(results + n, sizeof results - n, "(%s)", line.value);
         }
     }

@@ -57,7 +57,7 @@ int main(void)
     TCase *tcase = tcase_create("crc");
     const int n_kinds = sizeof check_values / sizeof *check_values;
 
-    tcase_add_checked_fixture(tcase, set_up, NULL);
+    tcase_add_checked_fixture(tcase, set_up, nullptr);
     tcase_add_loop_test(tcase, check_value_matches_the_standard, 0, n_kinds);
     tcase_add_loop_test(tcase, any_size_matches_byte_by_byte, 0, n_kinds);
     tcase_add_loop_test(tcase, pieces_extend_and_concatenate_to_the_whole, 0,

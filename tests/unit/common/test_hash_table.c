@@ -22,7 +22,7 @@ void *__wrap_calloc(size_t n, size_t size);
 
 void *__wrap_calloc(size_t n, size_t size)
 {
-    return is_out_of_memory ? NULL : __real_calloc(n, size);
+    return is_out_of_memory ? nullptr : __real_calloc(n, size);
 }
 // NOLINTEND(readability-identifier-naming)
 
@@ -55,7 +55,7 @@ START_TEST(entries_are_found_until_they_are_removed)
     }
     ck_assert_uint_eq(table.n_entries, ENTRIES / 2);
     for (unsigned i = 0; i < ENTRIES; i++) {
-        ck_assert_ptr_eq(find(&table, i), i % 2 == 1 ? &entries[i] : NULL);
+        ck_assert_ptr_eq(find(&table, i), i % 2 == 1 ? &entries[i] : nullptr);
     }
     hash_table_close(&table);
     ck_assert_ptr_null(find(&table, 1));
@@ -127,7 +127,7 @@ START_TEST(a_bucket_scan_misses_nothing_while_the_table_grows)
     insert(&table, entries, 0, 100);
     for (size_t i = 0; i < hash_table_n_buckets(&table); i++) {
         for (struct hash_link *link = hash_table_bucket(&table, i);
-             link != NULL; link = link->next) {
+             link != nullptr; link = link->next) {
             CONTAINER_OF(link, struct entry, link)->n_visits++;
         }
         if (i == 50) {

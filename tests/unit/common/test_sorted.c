@@ -45,15 +45,15 @@ END_TEST
 START_TEST(a_search_finds_only_what_was_sorted)
 {
     const struct row *list[] = { &rows[0], &rows[1] };
-    uint64_t *none = NULL;
+    uint64_t *none = nullptr;
 
     SORT(list, 2, newest_first);
     ck_assert_ptr_eq(list[0], &rows[1]);
     ck_assert(SEARCH(list, 2, newest_first, &rows[0]) == &list[1]);
     ck_assert(SEARCH(list, 2, newest_first, &(struct row){ .time = 0 }) ==
-              NULL);
+              nullptr);
     SORT(none, 0, by_u64);
-    ck_assert(SEARCH(none, 0, by_u64, 0) == NULL);
+    ck_assert(SEARCH(none, 0, by_u64, 0) == nullptr);
 }
 END_TEST
 

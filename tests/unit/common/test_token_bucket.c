@@ -113,7 +113,7 @@ int main(void)
     Suite *suite = suite_create("token_bucket");
     TCase *tcase = tcase_create("token_bucket");
 
-    tcase_add_checked_fixture(tcase, set_up, NULL);
+    tcase_add_checked_fixture(tcase, set_up, nullptr);
     tcase_add_test(tcase, calls_are_made_at_the_limit_after_a_burst);
     tcase_add_test(tcase, the_limit_that_is_lower_counts);
     tcase_add_test(tcase, what_is_not_limited_does_not_wait);

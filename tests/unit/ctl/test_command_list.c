@@ -13,11 +13,11 @@ static const struct tree_group *const groups[] = {
 };
 
 #define COUNT_TRANSFER(name, word, function) \
-    n += command == tree_command_find(&name##_group, word, NULL);
+    n += command == tree_command_find(&name##_group, word, nullptr);
 
 static int count_functions(const struct tree_command *command)
 {
-    int n = command->run != NULL;
+    int n = command->run != nullptr;
 
     COMMAND_TRANSFERS(COUNT_TRANSFER)
     return n;
@@ -28,17 +28,17 @@ static void check_command(const struct tree_command *command, const char *page)
     char text[64];
 
     ck_assert_int_eq(count_functions(command), 1);
-    if (command->word != NULL) {
+    if (command->word != nullptr) {
         (void)snprintf(text, sizeof text, " %s", command->word);
-        ck_assert_msg(strstr(page, text) != NULL, "no help for%s", text);
+        ck_assert_msg(strstr(page, text) != nullptr, "no help for%s", text);
     }
-    for (size_t i = 0; i < TREE_OPTIONS_MAX && command->options[i] != NULL;
+    for (size_t i = 0; i < TREE_OPTIONS_MAX && command->options[i] != nullptr;
          i++) {
         const char *name = command->options[i];
 
         (void)snprintf(text, sizeof text, "--%.*s", (int)strcspn(name, "="),
                        name);
-        ck_assert_msg(name[1] == '\0' || strstr(page, text) != NULL,
+        ck_assert_msg(name[1] == '\0' || strstr(page, text) != nullptr,
                       "no help for %s", text);
     }
 }
@@ -47,7 +47,7 @@ START_TEST(each_command_has_help_and_one_function)
 {
     const struct tree_group *group = groups[_i];
     const struct tree_command *command = group->subcommands;
-    char *page = NULL;
+    char *page = nullptr;
     size_t size;
     FILE *file = open_memstream(&page, &size);
 
@@ -56,16 +56,16 @@ START_TEST(each_command_has_help_and_one_function)
         ck_assert_ptr_nonnull(group->help);
         (void)fputs(group->help, file);
     }
-    if (group->print_help != NULL) {
+    if (group->print_help != nullptr) {
         group->print_help(file);
     }
     ck_assert_int_eq(fclose(file), 0);
-    ck_assert_msg(strstr(page, "release 0.") == NULL,
+    ck_assert_msg(strstr(page, "release 0.") == nullptr,
                   "%s: old releases belong in docs/upgrading.md", group->name);
-    if (command == NULL || group->command.run != NULL) {
+    if (command == nullptr || group->command.run != nullptr) {
         check_command(&group->command, page);
     }
-    for (; command != NULL && command->word != NULL; command++) {
+    for (; command != nullptr && command->word != nullptr; command++) {
         check_command(command, page);
     }
     free(page);

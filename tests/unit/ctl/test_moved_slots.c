@@ -92,8 +92,8 @@ static bool has_advanced(const struct cluster_map *before, size_t node_index)
         .cluster = before->id,
         .deadline_ms = clock_mono_ms() + NODE_WORLD_PATIENCE_MS,
     };
-    struct cluster_map *map = NULL;
-    bool has = cluster_client_get_map(world.rpc, &query, &map, NULL) == 0 &&
+    struct cluster_map *map = nullptr;
+    bool has = cluster_client_get_map(world.rpc, &query, &map, nullptr) == 0 &&
                map->version > before->version &&
                (holds_move ? map->n_moves > 0
                            : map->slots_version > before->slots_version);
@@ -137,14 +137,14 @@ static void run(const char *command, const char *expected)
     static const struct tree_group *const groups[] = { COMMAND_LIST };
     char line[256], output[4096] = "";
     struct errmsg msg = { "" };
-    char *argv[16] = { NULL };
+    char *argv[16] = { nullptr };
     struct tree_call call;
     int argc = 0;
     int rc;
 
     (void)snprintf(line, sizeof line, "gabion %s --cluster %s", command,
                    world.addresses[1]);
-    for (char *rest = line; rest != NULL;) {
+    for (char *rest = line; rest != nullptr;) {
         argv[argc++] = strsep(&rest, " ");
     }
     OK(tree_arguments_parse(groups, argc, argv, &call, &msg));
@@ -155,8 +155,8 @@ static void run(const char *command, const char *expected)
     OK(fclose(call.file));
     cluster_map_unref(call.map);
     tree_call_close(&call);
-    ck_assert_msg(rc == 0 && strstr(output, expected) != NULL, "%s: %d %s %s",
-                  command, rc, msg.text, output);
+    ck_assert_msg(rc == 0 && strstr(output, expected) != nullptr,
+                  "%s: %d %s %s", command, rc, msg.text, output);
 }
 
 /* Create a directory in the root and in SLOT, with a file. */
@@ -218,9 +218,9 @@ START_TEST(the_trash_follows_its_slots)
     struct fs_name file = make_file("kept");
 
     run("trash set /kept --keep 1d", "/kept");
-    OK(fs_whole_remove(one, file, ANY, NULL));
+    OK(fs_whole_remove(one, file, ANY, nullptr));
     run("trash restore /kept/file", "restored 1 entry");
-    OK(fs_whole_remove(one, file, ANY, NULL));
+    OK(fs_whole_remove(one, file, ANY, nullptr));
     empty_in_steps(file.parent);
     run("trash list /kept", "nothing in the trash");
 }
@@ -237,7 +237,7 @@ START_TEST(fsck_misses_no_loan_that_a_move_has_yet_to_take)
 {
     struct checked_object object = { .info.id.session = 1 };
     struct errmsg msg = { "" };
-    struct cluster_map *map = NULL;
+    struct cluster_map *map = nullptr;
     struct loan_check check = { .rpc = world.rpc, .map = &map, .msg = &msg };
     uint32_t owner;
     size_t n = 1;
@@ -264,7 +264,7 @@ START_TEST(a_search_of_the_planner_waits_for_a_move)
     (void)make_file("wide");
     holds_move = true;
     map = move_slot();
-    FAILS(CALL_CHANGE_NODE(TO_PLANNER(world.rpc, map, &msg), NULL, .node = 3,
+    FAILS(CALL_CHANGE_NODE(TO_PLANNER(world.rpc, map, &msg), nullptr, .node = 3,
                            .change = GABION__NODE_CHANGE__NODE_DRAIN),
           ENOSPC);
     cluster_map_unref(map);
@@ -295,7 +295,7 @@ static struct feed *start_feed(uint64_t root)
     char path[NAME_MAX] = "";
     struct feed *feed;
 
-    OK(fs_open_feed(two, &config, &feed, NULL));
+    OK(fs_open_feed(two, &config, &feed, nullptr));
     for (int64_t since_ms = 0; !feed_is_started(feed);
          keep_waiting(&since_ms)) {
         OK(feed_read(feed, 0, note_first_path, path));

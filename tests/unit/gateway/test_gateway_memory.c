@@ -87,7 +87,7 @@ START_TEST(no_user_gets_the_whole_pool)
 
     memory_pool_init(&pool, 64u << 20, 0);
     for (size_t i = 0; i < 2; i++) {
-        while (reserve_as(NULL, &pool, &arena, operations[i]) == S3_OK) {
+        while (reserve_as(nullptr, &pool, &arena, operations[i]) == S3_OK) {
             ck_assert_uint_le(pool.documents.used, 16u << 20);
         }
         ck_assert_uint_gt(pool.documents.used, 0);

@@ -30,7 +30,7 @@ static int parse(const char *line)
     char *argv[16] = { 0 };
     int argc = 0;
 
-    while (rest != NULL) {
+    while (rest != nullptr) {
         argv[argc++] = strsep(&rest, " ");
     }
     return gateway_options_parse(&options, argc, argv, &msg);
@@ -131,7 +131,7 @@ int main(void)
     TCase *tcase = tcase_create("gateway_options");
 
     tcase_set_timeout(tcase, 60);
-    tcase_add_checked_fixture(tcase, NULL, teardown);
+    tcase_add_checked_fixture(tcase, nullptr, teardown);
     tcase_add_test(tcase, the_defaults_are_private_and_bounded);
     tcase_add_test(tcase, arguments_override_the_file);
     tcase_add_loop_test(tcase, a_mistake_is_explained, 0, COUNT(mistakes));

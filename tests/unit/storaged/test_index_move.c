@@ -27,10 +27,10 @@ static struct block_store *start(void)
 
     (void)snprintf(blocks, sizeof blocks, "%s/blocks", fixture_dir);
     (void)snprintf(index, sizeof index, "%s/" INDEX_PLACE_APART, fixture_dir);
-    ck_assert_int_eq(index_move(fixture_dir, NULL), 0);
+    ck_assert_int_eq(index_move(fixture_dir, nullptr), 0);
     fixture_options.dir = blocks;
     fixture_options.segment_size = 2 * LENGTH;
-    fixture_options.index = index_place_is_apart(fixture_dir) ? index : NULL;
+    fixture_options.index = index_place_is_apart(fixture_dir) ? index : nullptr;
     return fixture_open();
 }
 
@@ -51,7 +51,7 @@ static bool restart(size_t n)
     uint64_t mark;
     size_t n_found;
 
-    ck_assert_int_eq(block_store_list(store, NULL, 8, blocks, &n_found), 0);
+    ck_assert_int_eq(block_store_list(store, nullptr, 8, blocks, &n_found), 0);
     ck_assert_uint_eq(n_found, n);
     for (size_t i = 0; i < n; i++) {
         ck_assert_int_eq(fixture_check(store, &blocks[i].key, 0, LENGTH), 0);

@@ -24,7 +24,7 @@ static int write_row(struct meta_sql *sql, const Gabion__CatalogRow *row)
 {
     const int64_t values[] = { row->is_backup ? KIND_BACKUP : row->is_schedule,
                                (int64_t)row->key, row->time_ms };
-    sqlite3_stmt *statement = NULL;
+    sqlite3_stmt *statement = nullptr;
     int rc =
         row->value.len > 0
             ? meta_sql_query(sql,
@@ -78,8 +78,8 @@ static int add_row(sqlite3_stmt *row,
     message = protobuf_c_message_unpack(
         is_schedule ? &gabion__snapshot_schedule__descriptor
                     : &gabion__snapshot__descriptor,
-        NULL, size, bytes);
-    if (message == NULL) {
+        nullptr, size, bytes);
+    if (message == nullptr) {
         return -EBADMSG;
     }
     if (is_schedule) {
@@ -97,7 +97,7 @@ int catalog_table_read(struct meta_sql *sql,
                        size_t limit,
                        Gabion__ListSnapshotsReply *list)
 {
-    sqlite3_stmt *rows = NULL;
+    sqlite3_stmt *rows = nullptr;
     int rc = meta_sql_query(sql,
                             "SELECT key, value FROM catalog"
                             " WHERE is_schedule = ?1 AND key > ?2 ORDER BY key",
@@ -120,7 +120,7 @@ int catalog_table_read(struct meta_sql *sql,
 int catalog_table_read_backups(struct meta_sql *sql,
                                Gabion__ListSnapshotsReply *list)
 {
-    sqlite3_stmt *rows = NULL;
+    sqlite3_stmt *rows = nullptr;
     int rc = meta_sql_query(
         sql,
         "SELECT value FROM catalog WHERE is_schedule = ?1 ORDER BY time_ms",
@@ -129,15 +129,16 @@ int catalog_table_read_backups(struct meta_sql *sql,
     SQL_FOR_ROWS (rows, &rc) {
         const uint8_t *bytes = sqlite3_column_blob(rows, 0);
         Gabion__BackupJob *job = gabion__backup_job__unpack(
-            NULL, (size_t)sqlite3_column_bytes(rows, 0), bytes);
+            nullptr, (size_t)sqlite3_column_bytes(rows, 0), bytes);
 
-        rc = job != NULL && job->stored != NULL && job->verified != NULL
-                 ? ARRAY_GROW(&list->backup, list->n_backup)
-                 : -EBADMSG;
+        rc =
+            job != nullptr && job->stored != nullptr && job->verified != nullptr
+                ? ARRAY_GROW(&list->backup, list->n_backup)
+                : -EBADMSG;
         if (rc == 0) {
             list->backup[list->n_backup++] = job;
         } else {
-            gabion__backup_job__free_unpacked(job, NULL);
+            gabion__backup_job__free_unpacked(job, nullptr);
         }
     }
     return rc;
@@ -147,7 +148,7 @@ static int count_mirrors(struct meta_sql *sql,
                          int64_t now_ms,
                          Gabion__ShardStatsReply *stats)
 {
-    sqlite3_stmt *rows = NULL;
+    sqlite3_stmt *rows = nullptr;
     int rc = meta_sql_query(
         sql, "SELECT value FROM catalog WHERE is_schedule = 1 AND time_ms = ?1",
         SQL_VALUES(MIRROR_DEADLINE), &rows);
@@ -155,9 +156,9 @@ static int count_mirrors(struct meta_sql *sql,
     SQL_FOR_ROWS (rows, &rc) {
         const uint8_t *bytes = sqlite3_column_blob(rows, 0);
         Gabion__SnapshotSchedule *schedule = gabion__snapshot_schedule__unpack(
-            NULL, (size_t)sqlite3_column_bytes(rows, 0), bytes);
+            nullptr, (size_t)sqlite3_column_bytes(rows, 0), bytes);
 
-        if (schedule != NULL && schedule->mirror != NULL) {
+        if (schedule != nullptr && schedule->mirror != nullptr) {
             uint64_t age_ms =
                 (uint64_t)snapshot_mirror_age_ms(schedule, now_ms);
 
@@ -166,7 +167,7 @@ static int count_mirrors(struct meta_sql *sql,
             stats->n_late_mirrors += snapshot_mirror_is_late(schedule, now_ms);
             stats->mirror_age_ms = MAX(stats->mirror_age_ms, age_ms);
         }
-        gabion__snapshot_schedule__free_unpacked(schedule, NULL);
+        gabion__snapshot_schedule__free_unpacked(schedule, nullptr);
     }
     return rc;
 }
@@ -175,7 +176,7 @@ int catalog_table_count(struct meta_sql *sql,
                         int64_t now_ms,
                         Gabion__ShardStatsReply *stats)
 {
-    sqlite3_stmt *row = NULL;
+    sqlite3_stmt *row = nullptr;
     int rc = meta_sql_query(
         sql,
         "SELECT sum(NOT is_schedule), max(iif(is_schedule, 0, time_ms)),"

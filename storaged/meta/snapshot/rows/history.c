@@ -14,8 +14,8 @@ int history_load(struct history *history, bool has_tables)
     if (has_tables) {
         rc = meta_sql_fetch(
             history->sql,
-            "SELECT epoch, EXISTS (SELECT 1 FROM epoch) FROM history", NULL, 0,
-            state);
+            "SELECT epoch, EXISTS (SELECT 1 FROM epoch) FROM history", nullptr,
+            0, state);
     }
     atomic_store(&history->epoch, (uint64_t)state[0]);
     atomic_store(&history->has_snapshots, state[1] != 0);
@@ -109,7 +109,7 @@ int history_keep(struct history *history,
                  const struct history_key *key)
 {
     uint64_t *copied = &history->copied[key->ino % HISTORY_INODES_CACHED];
-    sqlite3_stmt *copy = NULL;
+    sqlite3_stmt *copy = nullptr;
     uint64_t newest = 0;
     int rc = find_newest(history, key->ino, history->epoch, &newest);
 
@@ -128,7 +128,7 @@ int history_keep(struct history *history,
     if (sqlite3_bind_parameter_count(copy) > 3) {
         (void)sqlite3_bind_int64(copy, 4, (int64_t)key->number);
     }
-    if (key->name != NULL) {
+    if (key->name != nullptr) {
         meta_sql_bind_bytes(copy, 5, key->name->data, key->name->len);
     }
     rc = meta_sql_run(copy);

@@ -116,7 +116,7 @@ static int run_task(struct history *history,
 {
     enum history_table table = (enum history_table)task[TASK_TABLE];
     const int64_t start[] = { task[TASK_DIED], task[TASK_AFTER] };
-    sqlite3_stmt *rows = NULL;
+    sqlite3_stmt *rows = nullptr;
     int rc = table < HISTORY_TABLES
                  ? meta_sql_query(history->sql, history_tables[table].scan,
                                   &task[TASK_DIED], 3, &rows)
@@ -148,8 +148,8 @@ int history_prune_step(struct history *history,
 
         rc = meta_sql_fetch(
             history->sql,
-            "SELECT id, tbl, died, after, last FROM prune ORDER BY id", NULL, 0,
-            task);
+            "SELECT id, tbl, died, after, last FROM prune ORDER BY id", nullptr,
+            0, task);
         if (rc == 0) {
             rc = run_task(history, pruner, task, &budget);
         }

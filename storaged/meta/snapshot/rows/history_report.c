@@ -32,7 +32,7 @@ int history_report_summary(struct meta_sql *sql,
     int64_t row[3] = { 0 };
     int rc = meta_sql_fetch(
         sql, "SELECT epoch, size, EXISTS (SELECT 1 FROM prune) FROM history",
-        NULL, 0, row);
+        nullptr, 0, row);
 
     *ret_summary = (struct history_summary){ (uint64_t)row[0], (uint64_t)row[1],
                                              row[2] != 0 };
@@ -42,13 +42,14 @@ int history_report_summary(struct meta_sql *sql,
 /* Add a row with the number, the lock and one realm of a snapshot. */
 static int add_row(sqlite3_stmt *row, Gabion__ShardSnapshot ***list, size_t *n)
 {
-    Gabion__ShardSnapshot *snapshot = *n > 0 ? (*list)[*n - 1] : NULL;
+    Gabion__ShardSnapshot *snapshot = *n > 0 ? (*list)[*n - 1] : nullptr;
     uint64_t number = meta_sql_u64(row, 0);
     int realm = sqlite3_column_int(row, 2);
 
-    if (snapshot == NULL || snapshot->number != number) {
-        snapshot = ARRAY_GROW(list, *n) == 0 ? malloc(sizeof *snapshot) : NULL;
-        if (snapshot == NULL) {
+    if (snapshot == nullptr || snapshot->number != number) {
+        snapshot =
+            ARRAY_GROW(list, *n) == 0 ? malloc(sizeof *snapshot) : nullptr;
+        if (snapshot == nullptr) {
             return -ENOMEM;
         }
         gabion__shard_snapshot__init(snapshot);
@@ -70,11 +71,11 @@ int history_report_list(struct meta_sql *sql,
                         Gabion__ShardSnapshot ***snapshots,
                         size_t *n_snapshots)
 {
-    sqlite3_stmt *rows = NULL;
+    sqlite3_stmt *rows = nullptr;
     int rc = meta_sql_query(sql,
                             "SELECT number, locked_until_ms, realm FROM epoch"
                             " JOIN epoch_realm USING (number) ORDER BY 1, 3",
-                            NULL, 0, &rows);
+                            nullptr, 0, &rows);
 
     SQL_FOR_ROWS (rows, &rc) {
         rc = add_row(rows, snapshots, n_snapshots);
@@ -84,9 +85,9 @@ int history_report_list(struct meta_sql *sql,
 
 int history_report_sizes(struct meta_sql *sql, Gabion__ReadHistoryReply *reply)
 {
-    sqlite3_stmt *rows = NULL;
+    sqlite3_stmt *rows = nullptr;
     size_t i = 0;
-    int rc = meta_sql_query(sql, sizes_query, NULL, 0, &rows);
+    int rc = meta_sql_query(sql, sizes_query, nullptr, 0, &rows);
 
     SQL_FOR_ROWS (rows, &rc) {
         uint64_t number = meta_sql_u64(rows, 0);

@@ -35,12 +35,12 @@ void name_log_init(struct name_log *log)
     first = first / 2 + NAME_LOG_RECORDS;
     *log =
         (struct name_log){ .first = first, .committed = first, .next = first };
-    (void)pthread_mutex_init(&log->lock, NULL);
+    (void)pthread_mutex_init(&log->lock, nullptr);
 }
 
 void name_log_close(struct name_log *log)
 {
-    for (size_t i = 0; log->ring != NULL && i < NAME_LOG_RECORDS; i++) {
+    for (size_t i = 0; log->ring != nullptr && i < NAME_LOG_RECORDS; i++) {
         free(log->ring->records[i].name);
     }
     free(log->ring);
@@ -51,10 +51,10 @@ void name_log_add(struct name_log *log,
                   uint64_t parent,
                   const ProtobufCBinaryData *name)
 {
-    struct name_record *record = NULL;
+    struct name_record *record = nullptr;
 
     LOCK_GUARD(&log->lock);
-    if (log->ring != NULL) {
+    if (log->ring != nullptr) {
         record = &log->ring->records[log->next % NAME_LOG_RECORDS];
         log->ring->lost[mix64(record->parent) % LOST_SLOTS] =
             log->next + 1 - NAME_LOG_RECORDS;
@@ -63,7 +63,7 @@ void name_log_add(struct name_log *log,
         record->name = strndup((const char *)name->data, name->len);
     }
     log->next++;
-    if (record == NULL || record->name == NULL) {
+    if (record == nullptr || record->name == nullptr) {
         log->first = log->next;
     }
 }
@@ -83,7 +83,7 @@ void name_log_commit(struct name_log *log)
 uint64_t name_log_version(struct name_log *log)
 {
     LOCK_GUARD(&log->lock);
-    if (log->ring == NULL) {
+    if (log->ring == nullptr) {
         log->ring = calloc(1, sizeof *log->ring);
     }
     return log->committed;
@@ -98,7 +98,7 @@ int name_log_read(struct name_log *log,
     int rc = 0;
 
     LOCK_GUARD(&log->lock);
-    if (log->ring == NULL || since < log->first || since > log->committed ||
+    if (log->ring == nullptr || since < log->first || since > log->committed ||
         since < log->ring->lost[mix64(parent) % LOST_SLOTS]) {
         rc = -ERANGE;
     }
@@ -107,7 +107,7 @@ int name_log_read(struct name_log *log,
         const struct name_record *record =
             &log->ring->records[i % NAME_LOG_RECORDS];
 
-        assert(record->name != NULL);
+        assert(record->name != nullptr);
         if (record->parent == parent) {
             rc = visit(context, record->name);
         }

@@ -174,8 +174,9 @@ int trash_check_kept(struct meta_db *db, uint64_t ino)
 {
     int rc = has_tables(db) ? rare_rows_check(&db->rare, RARE_TRASH) : -ENOENT;
 
-    return rc != 0 ? rc
-                   : meta_db_integer(db, META_TRASH_ANY, SQL_VALUES(ino), NULL);
+    return rc != 0
+               ? rc
+               : meta_db_integer(db, META_TRASH_ANY, SQL_VALUES(ino), nullptr);
 }
 
 /* Errors: -ENOENT */
@@ -215,7 +216,7 @@ static int check_free(const struct meta_db *db, uint64_t ino)
 {
     int rc = meta_slots_check(&db->slots, ino);
 
-    return rc == 0 && meta_lock_on_inode(db, ino, NULL) ? -EINPROGRESS : rc;
+    return rc == 0 && meta_lock_on_inode(db, ino, nullptr) ? -EINPROGRESS : rc;
 }
 
 static int delete_rule(struct meta_db *db, uint64_t ino)
@@ -314,10 +315,10 @@ int trash_change(struct meta_db *db, const Gabion__ChangeTrash *op)
     for (size_t i = 0; rc == 0 && i < op->n_entry; i++) {
         rc = check_free(db, op->entry[i]->ino);
     }
-    if (rc == 0 && op->rule != NULL) {
+    if (rc == 0 && op->rule != nullptr) {
         rc = put_rule(db, op->rule);
     }
-    if (rc == 0 && op->undo != NULL && has_series(db)) {
+    if (rc == 0 && op->undo != nullptr && has_series(db)) {
         rc = put_undo(db, op->undo);
     }
     if (rc == 0 && (op->turns_on || op->turns_off)) {

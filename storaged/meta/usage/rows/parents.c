@@ -297,7 +297,7 @@ int parents_adopt(struct meta_db *db, const Gabion__FoundName *name)
     } else {
         rc = add_to_file(db, &inode, entry_of(name),
                          inode.nlink == 1 &&
-                             !meta_lock_on_inode(db, inode.ino, NULL));
+                             !meta_lock_on_inode(db, inode.ino, nullptr));
     }
     return rc != 0 ? rc : meta_inode_put_parent(db, &inode);
 }

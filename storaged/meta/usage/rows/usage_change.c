@@ -74,7 +74,7 @@ static int set_quota(struct meta_db *db, const Gabion__Quota *quota)
 {
     struct usage_values values;
 
-    if (quota == NULL || db->id.shard != 0 ||
+    if (quota == nullptr || db->id.shard != 0 ||
         !quota_is_subject(quota->kind, quota->id) ||
         quota->bytes_max > QUOTA_AMOUNT_MAX ||
         quota->files_max > QUOTA_AMOUNT_MAX || quota->path.len >= PATH_MAX) {

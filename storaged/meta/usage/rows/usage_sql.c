@@ -91,7 +91,7 @@ void usage_sql_close(struct usage_sql *sql)
 {
     for (size_t i = 0; i < USAGE_STATEMENTS; i++) {
         (void)sqlite3_reset(sql->statements[i]);
-        sql->statements[i] = NULL;
+        sql->statements[i] = nullptr;
     }
 }
 
@@ -103,16 +103,16 @@ int usage_sql_bind(struct usage_sql *sql,
     sqlite3_stmt **statement = &sql->statements[which];
     int n;
 
-    if (*statement == NULL) {
-        int rc =
-            meta_sql_query(sql->connection, texts[which], NULL, 0, statement);
+    if (*statement == nullptr) {
+        int rc = meta_sql_query(sql->connection, texts[which], nullptr, 0,
+                                statement);
 
         if (rc != 0) {
             return rc;
         }
     }
     n = sqlite3_bind_parameter_count(*statement);
-    if (values->bytes != NULL) {
+    if (values->bytes != nullptr) {
         meta_sql_bind_bytes(*statement, n--, values->bytes->data,
                             values->bytes->len);
     }
@@ -126,7 +126,7 @@ int usage_sql_run(struct usage_sql *sql,
                   enum usage_statement which,
                   const struct usage_values *values)
 {
-    sqlite3_stmt *statement = NULL;
+    sqlite3_stmt *statement = nullptr;
     int rc = usage_sql_bind(sql, which, values, &statement);
 
     return rc != 0 ? rc : meta_sql_run(statement);
@@ -148,7 +148,7 @@ int usage_sql_get(struct usage_sql *sql,
                   size_t n,
                   int64_t ret_columns[])
 {
-    sqlite3_stmt *row = NULL;
+    sqlite3_stmt *row = nullptr;
     int rc = usage_sql_bind(sql, which, values, &row);
 
     if (rc == 0) {

@@ -60,7 +60,7 @@ static const struct action *draw(const struct action *actions,
             return &actions[index];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static void run_lane(void *context)
@@ -71,7 +71,7 @@ static void run_lane(void *context)
     uint64_t used = 0;
     struct lane *lane;
 
-    for (const struct action *a = own->actions; a->name != NULL; a++) {
+    for (const struct action *a = own->actions; a->name != nullptr; a++) {
         used |= (uint64_t)choose_flag(a->name, a->percent) << n_actions++;
     }
     /* The first burst would otherwise always find an empty filesystem. */
@@ -81,14 +81,15 @@ static void run_lane(void *context)
         const struct action *action = draw(own->actions, n_actions, used, &rng);
         struct step *step;
 
-        if (action == NULL || (own->is_resting != NULL && own->is_resting())) {
+        if (action == nullptr ||
+            (own->is_resting != nullptr && own->is_resting())) {
             continue;
         }
         step = sim_alloc(sizeof *step);
         *step = (struct step){ action, rng };
         n_running++;
         if (own->overlaps) {
-            (void)thread_start(NULL, own->name, run_step, step);
+            (void)thread_start(nullptr, own->name, run_step, step);
         } else {
             run_step(step);
         }
@@ -101,7 +102,7 @@ void actions_start(const struct action_lane *lane)
     struct action_lane *own = sim_alloc(sizeof *own);
 
     *own = *lane;
-    (void)thread_start(NULL, lane->name, run_lane, own);
+    (void)thread_start(nullptr, lane->name, run_lane, own);
 }
 
 void actions_await(void)

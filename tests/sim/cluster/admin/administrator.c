@@ -30,7 +30,7 @@ bool administrator_attend(struct process *command, struct rng *rng)
 
 bool administrator_change(struct process *command, struct rng *rng)
 {
-    struct event *event = event_begin(EVENT_CHANGE, NULL);
+    struct event *event = event_begin(EVENT_CHANGE, nullptr);
     bool is_done = administrator_attend(command, rng);
 
     event_end(event);
@@ -49,7 +49,7 @@ void administrator_prepare(void)
     if (choose_flag("admin.zones", 25)) {
         struct rng own = rng_named("first zones", 0);
 
-        (void)node_commands_set_zones(&own, NULL);
+        (void)node_commands_set_zones(&own, nullptr);
     }
     if (choose_flag("admin.first_policy", 35)) {
         (void)setting_commands_set_policy(&rng);
@@ -71,10 +71,10 @@ void administrator_start(void)
 {
     int64_t gap_ns = choose_scale("command.gap_ms", 6000, 20000) * MILLISECOND;
     const struct action_lane lanes[] = {
-        { "admin.nodes", node_commands, gap_ns, false, NULL },
-        { "admin.settings", setting_commands, gap_ns, false, NULL },
-        { "admin.shards", shard_commands, gap_ns, false, NULL },
-        { "admin.inspect", inspections, gap_ns, false, NULL },
+        { "admin.nodes", node_commands, gap_ns, false, nullptr },
+        { "admin.settings", setting_commands, gap_ns, false, nullptr },
+        { "admin.shards", shard_commands, gap_ns, false, nullptr },
+        { "admin.inspect", inspections, gap_ns, false, nullptr },
     };
 
     kills_commands = choose_flag("fault.command_kill", 50);
@@ -88,7 +88,7 @@ void administrator_start(void)
 
 void administrator_finish(void)
 {
-    struct event *event = event_begin(EVENT_CHANGE, NULL);
+    struct event *event = event_begin(EVENT_CHANGE, nullptr);
 
     setting_commands_finish();
     backups_release();

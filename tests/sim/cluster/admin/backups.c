@@ -20,7 +20,7 @@ static struct process *start(struct machine *machine,
                              const char *keep)
 {
     const char *const argv[] = { "gabion-storaged", "--backup", PATH, "", keep,
-                                 contact->address,  NULL };
+                                 contact->address,  nullptr };
 
     may_hold_data = true;
     files_remove(machine, PARENT);
@@ -37,7 +37,7 @@ bool backups_attempt(struct rng *rng)
     bool is_done = administrator_change(backup, rng);
 
     /* The copy is consistent, whatever happens meanwhile. */
-    if (strstr(backup->output, "inconsistencies") != NULL) {
+    if (strstr(backup->output, "inconsistencies") != nullptr) {
         sim_fail("backup is inconsistent", "%s %s", backup->output,
                  backup->last_error);
     }
@@ -63,7 +63,8 @@ static void restore_on(const struct sim_node *node)
 {
     char *conf = sim_format("/etc/gabion/storaged-%u.conf", node->id);
     const char *const argv[] = {
-        "gabion-storaged", "--restore", "--config", conf, "--keep=1", PATH, NULL
+        "gabion-storaged", "--restore", "--config", conf,
+        "--keep=1",        PATH,        nullptr
     };
 
     trace(TRACE_STEPS, "gabion restore on node %u", node->id);
@@ -82,7 +83,7 @@ bool backups_restore(void)
         return false;
     }
     require(start(chosen->machine, chosen, "--keep=3600"));
-    event = event_begin(EVENT_DAMAGE, NULL);
+    event = event_begin(EVENT_DAMAGE, nullptr);
     for (unsigned i = 0; i < sim_cluster.n_nodes; i++) {
         const struct sim_node *node = &sim_cluster.nodes[i];
         char *meta = sim_format("%s/meta", node->data);

@@ -119,7 +119,7 @@ static void configure(const struct sim_node *node)
                           "identity = none\nmetrics = no\nlog_level = %s\n"
                           "disk_timeout = %" PRId64 "\n",
                           node->id, node->data,
-                          node->ssd != NULL ? "metadata = " : "",
+                          node->ssd != nullptr ? "metadata = " : "",
                           node->metadata,
                           sim_cluster.has_keys ? "keys = " KEY_FILE : "",
                           node->id, is_verbose ? "debug" : "info", timeout_s));
@@ -170,8 +170,9 @@ static struct sim_node *make_node(struct machine *host)
         node->ssd = disk_new(host, node->metadata, capacity);
     }
     if (node->id <= NODES_MAX) {
-        sim_cluster.seeds = seeds == NULL ? sim_format("%s", address)
-                                          : sim_format("%s,%s", seeds, address);
+        sim_cluster.seeds = seeds == nullptr
+                                ? sim_format("%s", address)
+                                : sim_format("%s,%s", seeds, address);
     }
     free(address);
     return node;
@@ -188,7 +189,7 @@ struct sim_node *cluster_add_node(struct machine *host)
 void cluster_wipe(const struct sim_node *node)
 {
     disk_replace(node->disk);
-    if (node->ssd != NULL) {
+    if (node->ssd != nullptr) {
         disk_replace(node->ssd);
     }
 }
@@ -213,7 +214,7 @@ unsigned cluster_nodes_on(const struct machine *machine)
     unsigned nodes = 0;
 
     for (unsigned i = 0; i < MIN(sim_cluster.n_nodes, NODES_MAX); i++) {
-        nodes |= machine == NULL || sim_cluster.nodes[i].machine == machine
+        nodes |= machine == nullptr || sim_cluster.nodes[i].machine == machine
                      ? 1u << i
                      : 0;
     }

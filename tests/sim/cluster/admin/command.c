@@ -30,7 +30,7 @@ struct process *gabion_start(const char *format, ...)
 
     FORMAT_LINE(line, format);
     trace(TRACE_STEPS, "gabion %s", line);
-    for (char *rest = line; rest != NULL && *rest != '\0';) {
+    for (char *rest = line; rest != nullptr && *rest != '\0';) {
         assert(n < WORDS_MAX);
         argv[n++] = strsep(&rest, " ");
     }
@@ -85,5 +85,5 @@ struct process *gabion_require(int64_t limit_ns, const char *format, ...)
 json_t *gabion_json(const struct process *command)
 {
     assert(!command->is_alive);
-    return json_loads(command->output, 0, NULL);
+    return json_loads(command->output, 0, nullptr);
 }

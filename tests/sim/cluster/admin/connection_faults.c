@@ -28,7 +28,7 @@ static bool inject(struct plan plan, struct rng *rng)
         connection_pick(node->process, plan.connections, rng);
     char name[CONNECTION_TEXT_SIZE];
 
-    if (connection == NULL || !permit_node(node, EVENT_NETWORK) ||
+    if (connection == nullptr || !permit_node(node, EVENT_NETWORK) ||
         !connection_add_fault(connection, plan.kind,
                               now_ns() + MIN(PACKET_WAIT_NS, actions_left_ns()),
                               rng)) {

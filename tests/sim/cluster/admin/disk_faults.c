@@ -15,7 +15,7 @@
 
 static struct disk *pick_disk(const struct sim_node *node, struct rng *rng)
 {
-    return rng_one_in(rng, 2) && node->ssd != NULL ? node->ssd : node->disk;
+    return rng_one_in(rng, 2) && node->ssd != nullptr ? node->ssd : node->disk;
 }
 
 static const char *path_of(const struct sim_node *node, const struct disk *disk)
@@ -112,7 +112,7 @@ static bool fill_cluster(struct rng *rng)
     if (run_is_tolerant()) {
         return false;
     }
-    event = event_begin(EVENT_DISK_FULL, NULL);
+    event = event_begin(EVENT_DISK_FULL, nullptr);
     trace(TRACE_STEPS, "fault: all nodes are full");
     for (unsigned i = 0; i < n_nodes; i++) {
         struct rng same = shared;
@@ -161,7 +161,7 @@ static unsigned spare_identity(const struct sim_node *node, unsigned kinds)
         (has_file(node, "founded") || has_file(node, "meta/raft.db"))) {
         return kinds & ~(unsigned)FILE_IDENTITY;
     }
-    for (const struct damage *old = disk_damages(node->disk); old != NULL;
+    for (const struct damage *old = disk_damages(node->disk); old != nullptr;
          old = old->next) {
         if (old->kind == FILE_IDENTITY && old->gone_ns == NEVER) {
             return kinds & ~(unsigned)FILE_IDENTITY;
@@ -180,10 +180,10 @@ static bool destroy(enum damage_type type, unsigned kinds, struct rng *rng)
                                               : audit_permits_loss(node));
     const struct damage *damage =
         is_survived ? disk_damage(disk, type, spare_identity(node, kinds), rng)
-                    : NULL;
+                    : nullptr;
     struct event *event;
 
-    if (damage == NULL) {
+    if (damage == nullptr) {
         return false;
     }
     trace(TRACE_STEPS, "fault: %s in %s at %" PRIu64,
@@ -224,7 +224,7 @@ static bool replace(struct rng *rng)
     const struct sim_node *node = fault_pick_node(rng);
     struct disk *disk = pick_disk(node, rng);
 
-    if (node->process == NULL || !permit_node(node, LOSS_EVENTS) ||
+    if (node->process == nullptr || !permit_node(node, LOSS_EVENTS) ||
         !audit_permits_loss(node)) {
         return false;
     }

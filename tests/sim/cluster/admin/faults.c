@@ -117,7 +117,7 @@ bool fault_catch(struct process *process, struct rng *rng)
     enum point point = (enum point)rng_below(rng, N_POINTS);
     int64_t n = rng_scale(rng, 1, point == POINT_LOCK ? 3000 : 30);
 
-    if (process == NULL || !process->is_alive) {
+    if (process == nullptr || !process->is_alive) {
         return false;
     }
     process_pause_at(process, point, (unsigned)n,
@@ -132,7 +132,7 @@ static const struct sim_node *find_node(const struct process *process)
             return &sim_cluster.nodes[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 bool fault_pause(struct process *process, unsigned kinds, struct rng *rng)
@@ -143,7 +143,7 @@ bool fault_pause(struct process *process, unsigned kinds, struct rng *rng)
         return false;
     }
     trace(TRACE_STEPS, "fault: %s is paused", process->name);
-    if (node != NULL) {
+    if (node != nullptr) {
         fault_last_on(kinds, node, rng);
     } else {
         fault_last(kinds, process->machine, rng);
@@ -197,7 +197,7 @@ static void choose_weather(void)
 void faults_disturb_formation(void)
 {
     const struct action_lane lane = { "fault.formation", node_faults,
-                                      80 * MILLISECOND, true, NULL };
+                                      80 * MILLISECOND, true, nullptr };
 
     choose_weather();
     if (!run_is_tolerant() && choose_flag(lane.name, 30)) {
@@ -218,9 +218,9 @@ void faults_start(void)
         { "fault.disks", disk_faults, gap_ns * 2, true, is_calm },
     };
     const struct action_lane sessions = { "fault.sessions", session_faults,
-                                          3 * SECOND, false, NULL };
+                                          3 * SECOND, false, nullptr };
     const struct action_lane blackouts = { "fault.blackouts", blackout_faults,
-                                           SECOND / 2, false, NULL };
+                                           SECOND / 2, false, nullptr };
 
     if (run_is_tolerant() && choose_flag("weather.permanent", 75)) {
         weather.permanent_ns =

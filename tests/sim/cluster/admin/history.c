@@ -22,7 +22,8 @@ struct event *event_begin(unsigned kinds, const struct machine *machine)
 {
     struct event *event = sim_alloc(sizeof *event);
 
-    *event = (struct event){ kinds, machine, NULL, now_ns(), NEVER, { NULL } };
+    *event =
+        (struct event){ kinds, machine, nullptr, now_ns(), NEVER, { nullptr } };
     STAILQ_INSERT_TAIL(&events, event, link);
     return event;
 }
@@ -46,7 +47,7 @@ static bool matches(const struct event *event,
                     const struct machine *machine)
 {
     return (event->kinds & kinds) != 0 &&
-           (machine == NULL || event->machine == NULL ||
+           (machine == nullptr || event->machine == nullptr ||
             event->machine == machine);
 }
 
@@ -56,7 +57,7 @@ bool events_between(unsigned kinds,
                     int64_t to_ns)
 {
     for (const struct event *event = STAILQ_FIRST(&events);
-         event != NULL && event->begin_ns <= to_ns;
+         event != nullptr && event->begin_ns <= to_ns;
          event = STAILQ_NEXT(event, link)) {
         if (matches(event, kinds, machine) && event->end_ns >= from_ns) {
             return true;
@@ -70,10 +71,10 @@ unsigned events_nodes(unsigned kinds, int64_t from_ns, int64_t to_ns)
     unsigned nodes = 0;
 
     for (const struct event *event = STAILQ_FIRST(&events);
-         event != NULL && event->begin_ns <= to_ns;
+         event != nullptr && event->begin_ns <= to_ns;
          event = STAILQ_NEXT(event, link)) {
-        if (matches(event, kinds, NULL) && event->end_ns >= from_ns) {
-            nodes |= event->node != NULL && event->node->id <= NODES_MAX
+        if (matches(event, kinds, nullptr) && event->end_ns >= from_ns) {
+            nodes |= event->node != nullptr && event->node->id <= NODES_MAX
                          ? 1u << (event->node->id - 1)
                          : cluster_nodes_on(event->machine);
         }

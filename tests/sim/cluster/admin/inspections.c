@@ -45,7 +45,8 @@ static bool check_metadata(struct rng *rng)
     bool is_done = administrator_attend(fsck, rng);
 
     if (fsck->status == FSCK_ERRORS &&
-        !events_between(EVENT_DAMAGE | EVENT_DISK_FAILING, NULL, 0, now_ns())) {
+        !events_between(EVENT_DAMAGE | EVENT_DISK_FAILING, nullptr, 0,
+                        now_ns())) {
         sim_fail("fsck finds errors in use", "%s %s", fsck->output,
                  fsck->last_error);
     }

@@ -35,7 +35,7 @@ static struct mount *catch_mount(int64_t delay_ns, struct rng *rng)
         if (fault_catch(process, rng) && process != mount->process) {
             process_resume(process); /* it has handed over meanwhile */
         }
-        return process == mount->process && process->is_alive ? mount : NULL;
+        return process == mount->process && process->is_alive ? mount : nullptr;
     }
     action_sleep(rng_scale(rng, 200 * MILLISECOND, SECOND));
     changer = calls_await_change(kind, until_ns);
@@ -44,7 +44,7 @@ static struct mount *catch_mount(int64_t delay_ns, struct rng *rng)
     }
     action_sleep(delay_ns);
     process_pause(mount->process);
-    return mount->process->is_alive ? mount : NULL;
+    return mount->process->is_alive ? mount : nullptr;
 }
 
 static bool kill_mount(struct rng *rng)
@@ -52,11 +52,11 @@ static bool kill_mount(struct rng *rng)
     /* Meanwhile, others may see a part of its work. */
     struct mount *mount =
         catch_mount(rng_scale(rng, 3 * MILLISECOND, SECOND), rng);
-    struct process *process = mount != NULL ? mount->process : NULL;
+    struct process *process = mount != nullptr ? mount->process : nullptr;
     bool kills_all = rng_one_in(rng, 5) && !run_is_tolerant();
     struct event *event;
 
-    if (mount == NULL) {
+    if (mount == nullptr) {
         return false;
     }
     if ((run_is_tolerant() && !mount->options.respawn) ||
@@ -102,12 +102,12 @@ static bool suspend(struct rng *rng)
 {
     const struct mount *mount =
         run_is_tolerant()
-            ? NULL
+            ? nullptr
             : catch_mount(rng_scale(rng, MICROSECOND, 20 * MILLISECOND), rng);
-    struct process *process = mount != NULL ? mount->process : NULL;
+    struct process *process = mount != nullptr ? mount->process : nullptr;
     struct event *event;
 
-    if (mount == NULL) {
+    if (mount == nullptr) {
         return false;
     }
     trace(TRACE_STEPS, "fault: %s is suspended", process->name);
@@ -124,11 +124,11 @@ static bool isolate(struct rng *rng)
 {
     const struct mount *mount =
         catch_mount(rng_scale(rng, MICROSECOND, 20 * MILLISECOND), rng);
-    struct process *process = mount != NULL ? mount->process : NULL;
+    struct process *process = mount != nullptr ? mount->process : nullptr;
     struct link_fault cut = { .loss_percent = 100 };
     struct event *event;
 
-    if (mount == NULL) {
+    if (mount == nullptr) {
         return false;
     }
     trace(TRACE_STEPS, "fault: %s is isolated", process->name);

@@ -19,7 +19,7 @@ static const struct machine *get_machine(unsigned index)
 
 static const char *name_of(const struct machine *machine)
 {
-    return machine != NULL ? machine->name : "all";
+    return machine != nullptr ? machine->name : "all";
 }
 
 /* All the links end at `machine`, unless that is NULL. */
@@ -43,11 +43,11 @@ static bool disturb(const char *what,
                     bool is_one_way,
                     struct rng *rng)
 {
-    const struct machine *ends[2] = { fault_pick_node(rng)->machine, NULL };
+    const struct machine *ends[2] = { fault_pick_node(rng)->machine, nullptr };
     struct link_fault both[2] = { fault, fault };
     const char *arrow = is_one_way ? "->" : "<->";
     uint64_t first = rng_below(rng, 2);
-    const struct mount *client = NULL;
+    const struct mount *client = nullptr;
 
     if (!rng_one_in(rng, 3)) {
         ends[1] = get_machine((unsigned)rng_below(rng, count_machines()));
@@ -56,8 +56,8 @@ static bool disturb(const char *what,
         ends[0] = client->machine;
     }
     if (ends[0] == ends[1] ||
-        !(client != NULL ? permit_client(client)
-                         : permit_host(ends[0], EVENT_NETWORK))) {
+        !(client != nullptr ? permit_client(client)
+                            : permit_host(ends[0], EVENT_NETWORK))) {
         return false;
     }
     both[0].from = both[1].to = ends[first];
@@ -131,7 +131,7 @@ static void split(uint64_t sides, struct rng *rng)
     }
     (void)fclose(list);
     trace(TRACE_STEPS, "fault: partition of%s", names);
-    apply(faults, n_faults, NULL, rng);
+    apply(faults, n_faults, nullptr, rng);
     trace(TRACE_STEPS, "fault ends: partition of%s", names);
     free(names);
     free(faults);
@@ -149,15 +149,15 @@ static bool partition(struct rng *rng)
 static bool reset(struct rng *rng)
 {
     const struct sim_node *node =
-        rng_one_in(rng, 2) ? fault_pick_node(rng) : NULL;
+        rng_one_in(rng, 2) ? fault_pick_node(rng) : nullptr;
     const struct mount *client = fault_pick_mount(rng);
-    struct process *process = node != NULL ? node->process : client->process;
+    struct process *process = node != nullptr ? node->process : client->process;
     const struct machine *other =
-        rng_one_in(rng, 3) ? NULL : cluster_pick(rng)->machine;
+        rng_one_in(rng, 3) ? nullptr : cluster_pick(rng)->machine;
     unsigned n_connections;
 
-    if (!(node != NULL ? permit_node(node, EVENT_NETWORK)
-                       : permit_client(client)) ||
+    if (!(node != nullptr ? permit_node(node, EVENT_NETWORK)
+                          : permit_client(client)) ||
         !fault_catch(process, rng)) {
         return false;
     }

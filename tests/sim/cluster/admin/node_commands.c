@@ -40,7 +40,7 @@ static void add_on(struct machine *host, struct rng *rng)
             gabion_start("node add %s%s", address, options);
 
         if (administrator_change(command, rng) ||
-            strstr(command->last_error, "already exists") != NULL) {
+            strstr(command->last_error, "already exists") != nullptr) {
             break;
         }
         if (now_ns() > until_ns) {
@@ -96,7 +96,7 @@ static void discard(struct sim_node *node)
 /* The administrator does not wait until the node is empty. */
 static bool retire(struct rng *rng)
 {
-    struct sim_node *node = leaving != NULL ? leaving : cluster_pick(rng);
+    struct sim_node *node = leaving != nullptr ? leaving : cluster_pick(rng);
 
     if (cluster_size() <= sim_cluster.n_needed && !add(rng)) {
         return false;
@@ -108,7 +108,7 @@ static bool retire(struct rng *rng)
         if (administrator_change(gabion_start("node remove %u", node->id),
                                  rng)) {
             discard(node);
-            leaving = NULL;
+            leaving = nullptr;
             return true;
         }
     }
@@ -167,8 +167,9 @@ bool node_commands_set_zones(struct rng *rng,
         }
         if (ids[0] != '\0') {
             command = gabion_start("node zone%s rack%u", ids, zone + 1);
-            is_done &= attend != NULL ? attend(command, rng)
-                                      : gabion_wait(command, 8 * SECOND) == 0;
+            is_done &= attend != nullptr
+                           ? attend(command, rng)
+                           : gabion_wait(command, 8 * SECOND) == 0;
         }
     }
     return is_done;
@@ -230,7 +231,7 @@ static void add_if_advised(const struct process *command,
     struct rng rng = rng_named("advised addition", sim_cluster.n_nodes);
 
     if ((node->is_lost ||
-         strstr(command->last_error, "the metadata has ") != NULL) &&
+         strstr(command->last_error, "the metadata has ") != nullptr) &&
         count_replicas() > cluster_size() - cluster_has(node)) {
         add_on(cluster_add_host(), &rng);
         services_await();
@@ -295,7 +296,7 @@ static void end_maintenance(const struct sim_node *node)
         const struct process *command = gabion_run(SETTLE_NS, "%s", line);
 
         if (command->status == 0 ||
-            strstr(command->last_error, "already declared dead") != NULL) {
+            strstr(command->last_error, "already declared dead") != nullptr) {
             return;
         }
         thread_sleep(RETRY_NS);
@@ -318,7 +319,7 @@ void node_commands_finish(void)
             end_maintenance(node);
         }
     }
-    while (cluster_size() - (leaving != NULL && cluster_has(leaving)) <
+    while (cluster_size() - (leaving != nullptr && cluster_has(leaving)) <
            sim_cluster.n_needed) {
         add_on(cluster_add_host(), &rng);
     }

@@ -133,7 +133,7 @@ static unsigned cut_machines(struct machine **machines, unsigned n)
 static bool cut_together(unsigned n_clients, struct rng *rng)
 {
     struct machine *cut[HOSTS_MAX + CLIENTS_MAX];
-    struct event *clients_down = NULL;
+    struct event *clients_down = nullptr;
     unsigned n = 0;
 
     if (run_is_tolerant() || !fault_catch(cluster_pick(rng)->process, rng)) {
@@ -148,10 +148,10 @@ static bool cut_together(unsigned n_clients, struct rng *rng)
         cut[n++] = mounts_get(i)->machine;
     }
     if (n_clients > 0) {
-        clients_down = event_begin(EVENT_MOUNT_DOWN, NULL);
+        clients_down = event_begin(EVENT_MOUNT_DOWN, nullptr);
     }
     n = cut_machines(cut, n);
-    fault_last(POWER_EVENTS, NULL, rng);
+    fault_last(POWER_EVENTS, nullptr, rng);
     while (n > 0) {
         uint64_t index = rng_below(rng, n);
 
@@ -159,7 +159,7 @@ static bool cut_together(unsigned n_clients, struct rng *rng)
         cut[index] = cut[--n];
         action_sleep(rng_scale(rng, MILLISECOND, SECOND));
     }
-    if (clients_down != NULL) {
+    if (clients_down != nullptr) {
         event_end(clients_down);
     }
     return true;

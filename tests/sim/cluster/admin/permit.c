@@ -161,7 +161,7 @@ bool permit_nodes(unsigned nodes, unsigned kinds)
     full_victims = full;
     if (!is_watching) {
         is_watching = true;
-        (void)thread_start(NULL, "victims", watch_victims, NULL);
+        (void)thread_start(nullptr, "victims", watch_victims, nullptr);
     }
     return true;
 }

@@ -187,9 +187,9 @@ static bool crash_while_nodes_pause(struct rng *rng)
         return false;
     }
     trace(TRACE_STEPS, "fault: all nodes are paused");
-    event = event_begin(EVENT_NODE_DOWN, NULL);
+    event = event_begin(EVENT_NODE_DOWN, nullptr);
     for (unsigned i = 0; i < sim_cluster.n_nodes; i++) {
-        if (sim_cluster.nodes[i].process != NULL) {
+        if (sim_cluster.nodes[i].process != nullptr) {
             paused[n_paused] = sim_cluster.nodes[i].process;
             process_pause(paused[n_paused++]);
         }
@@ -222,6 +222,6 @@ void request_faults_start(void)
             choose_scale("weather.trap_gap_ms", 50, 500) * MILLISECOND;
 
         actions_start(&(struct action_lane){ "fault.requests", request_faults,
-                                             gap_ns, true, NULL });
+                                             gap_ns, true, nullptr });
     }
 }

@@ -57,7 +57,7 @@ static void start(struct service *service)
     struct sim_node *node = service->node;
     char *name = sim_format("node%u", node->id);
     char *conf = sim_format("/etc/gabion/storaged-%u.conf", node->id);
-    const char *const argv[] = { "gabion-storaged", "--config", conf, NULL };
+    const char *const argv[] = { "gabion-storaged", "--config", conf, nullptr };
 
     while (service->n_holds > 0 || !node->machine->is_on) {
         service->n_executions = 0;
@@ -92,8 +92,9 @@ static unsigned count_repairs(const struct disk *disk)
 {
     unsigned n = 0;
 
-    for (const struct damage *damage = disk != NULL ? disk_damages(disk) : NULL;
-         damage != NULL; damage = damage->next) {
+    for (const struct damage *damage = disk != nullptr ? disk_damages(disk)
+                                                       : nullptr;
+         damage != nullptr; damage = damage->next) {
         n += damage->kind != FILE_SEGMENT;
     }
     return n;
@@ -125,14 +126,14 @@ static void supervise(void *context)
 {
     struct service *service = context;
     const struct sim_node *node = service->node;
-    struct event *down = NULL;
+    struct event *down = nullptr;
 
     for (;;) {
         int status;
 
         start(service);
         await_ready(node->process);
-        if (down != NULL) {
+        if (down != nullptr) {
             event_end(down);
         }
         (void)process_wait(node->process, NEVER);
@@ -153,7 +154,7 @@ static void supervise(void *context)
         }
         if (!cluster_has(node)) {
             event_end(down);
-            service->node = NULL;
+            service->node = nullptr;
             return;
         }
         thread_sleep(status == EXIT_NODE ? RESTART_NS : 0);
@@ -162,16 +163,16 @@ static void supervise(void *context)
 
 void service_enable(struct sim_node *node)
 {
-    if (service_of(node)->node == NULL) {
+    if (service_of(node)->node == nullptr) {
         service_of(node)->node = node;
-        (void)thread_start(NULL, "systemd", supervise, service_of(node));
+        (void)thread_start(nullptr, "systemd", supervise, service_of(node));
     }
 }
 
 void service_renew(struct sim_node *node)
 {
     assert(!service_is_up(node));
-    service_of(node)->node = NULL;
+    service_of(node)->node = nullptr;
     service_of(node)->n_holds = 0;
     service_enable(node);
 }
@@ -195,7 +196,7 @@ void service_stop(const struct sim_node *node)
     struct process *process = node->process;
 
     service_hold(node);
-    if (process == NULL) {
+    if (process == nullptr) {
         return;
     }
     service_of(node)->is_stopping = true;
@@ -210,7 +211,7 @@ void service_stop(const struct sim_node *node)
 
 bool service_is_up(const struct sim_node *node)
 {
-    return node->process != NULL && node->process->is_alive &&
+    return node->process != nullptr && node->process->is_alive &&
            node->process->is_ready;
 }
 

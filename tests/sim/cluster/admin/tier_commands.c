@@ -89,7 +89,7 @@ void tier_commands_start(int64_t gap_ns)
 
     if (has_tiers()) {
         actions_start(&(struct action_lane){ "admin.tier_commands", commands,
-                                             gap_ns, false, NULL });
+                                             gap_ns, false, nullptr });
     }
 }
 

@@ -25,7 +25,7 @@ static int64_t read_level(const struct sim_node *node, unsigned shard)
     sqlite3 *database = database_of_shard(node, shard);
     int64_t level = -1;
 
-    if (database != NULL) {
+    if (database != nullptr) {
         level = database_number(database,
                                 "SELECT value FROM meta WHERE key = 'format'") -
                 FORMAT_BASE;
@@ -79,7 +79,7 @@ static char *has_risen(const struct claim *claim,
             return sim_format("shard %u is at level %d", i, (int)level);
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 void upgrade_count(void)
@@ -93,6 +93,6 @@ void upgrade_count(void)
 void upgrade_await(void)
 {
     if (is_chosen) {
-        verdict_await("level does not rise", RISE_NS, has_risen, NULL);
+        verdict_await("level does not rise", RISE_NS, has_risen, nullptr);
     }
 }

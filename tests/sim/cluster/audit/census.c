@@ -62,7 +62,7 @@ static struct counted *search(struct counted *objects,
                               struct object_name name)
 {
     return n > 0 ? bsearch(&name, objects, n, sizeof *objects, compare_names)
-                 : NULL;
+                 : nullptr;
 }
 
 static void sort_objects(struct sim_census *census)
@@ -105,7 +105,7 @@ static int64_t find_unwritten_ns(struct object_name name)
 {
     struct first_put **put = tfind(&name, &first_puts, compare_names);
 
-    return put != NULL ? MIN((*put)->ns, previous_ns) : previous_ns;
+    return put != nullptr ? MIN((*put)->ns, previous_ns) : previous_ns;
 }
 
 static struct counted *add_object(struct sim_census *census,
@@ -118,8 +118,8 @@ static struct counted *add_object(struct sim_census *census,
     census->objects[census->n_objects] = (struct counted){
         .name = name,
         .unwritten_ns =
-            known != NULL ? known->unwritten_ns : find_unwritten_ns(name),
-        .committed_ns = known != NULL ? known->committed_ns : NEVER,
+            known != nullptr ? known->unwritten_ns : find_unwritten_ns(name),
+        .committed_ns = known != nullptr ? known->committed_ns : NEVER,
     };
     return &census->objects[census->n_objects++];
 }
@@ -154,17 +154,17 @@ static int64_t read_replica(struct sim_census *census,
                             unsigned shard)
 {
     sqlite3 *database =
-        cluster_has(node) ? database_of_shard(node, shard) : NULL;
+        cluster_has(node) ? database_of_shard(node, shard) : nullptr;
     size_t n_before = census->n_objects;
-    sqlite3_stmt *rows = NULL;
+    sqlite3_stmt *rows = nullptr;
     int64_t applied;
     int code;
 
-    if (database == NULL) {
+    if (database == nullptr) {
         return -1;
     }
     applied = database_number(database, "SELECT applied FROM counter");
-    (void)sqlite3_prepare_v2(database, objects_query, -1, &rows, NULL);
+    (void)sqlite3_prepare_v2(database, objects_query, -1, &rows, nullptr);
     while ((code = sqlite3_step(rows)) == SQLITE_ROW) {
         add_row(census, rows, shard);
     }
@@ -201,7 +201,7 @@ static void read_copies(struct sim_census *census)
 {
     struct copies *copies = &census->copies;
     size_t n_rows = census->n_objects;
-    struct counted *object = NULL;
+    struct counted *object = nullptr;
 
     for (unsigned i = 0; i < sim_cluster.n_nodes; i++) {
         if (cluster_has(&sim_cluster.nodes[i])) {
@@ -214,9 +214,10 @@ static void read_copies(struct sim_census *census)
     for (size_t i = 0; i < copies->n; i++) {
         const struct copy *copy = &copies->items[i];
 
-        if (object == NULL || compare_names(object, copy) != 0) {
+        if (object == nullptr || compare_names(object, copy) != 0) {
             object = search(census->objects, n_rows, copy->object);
-            object = object != NULL ? object : add_object(census, copy->object);
+            object =
+                object != nullptr ? object : add_object(census, copy->object);
             object->copies = copy;
         }
         object->n_copies++;
@@ -236,7 +237,7 @@ struct sim_census *sim_census_take(void)
     previous.n_objects = census->n_objects;
     for (size_t i = 0; i < census->n_objects; i++) {
         previous.objects[i] = census->objects[i];
-        previous.objects[i].copies = NULL;
+        previous.objects[i].copies = nullptr;
     }
     previous_ns = now_ns();
     report_count("audit.census");

@@ -123,7 +123,7 @@ void churn_start(int64_t gap_ns)
     churn.is_stopping = false;
     churn.n_running = N_WRITERS;
     for (unsigned i = 0; i < churn.n_running; i++) {
-        (void)thread_start(NULL, "churn", write_on, churn.mount);
+        (void)thread_start(nullptr, "churn", write_on, churn.mount);
     }
 }
 

@@ -22,7 +22,7 @@ static bool has_text(const json_t *object, const char *key, const char *text)
 {
     const char *value = json_string_value(json_object_get(object, key));
 
-    return value != NULL && strcmp(value, text) == 0;
+    return value != nullptr && strcmp(value, text) == 0;
 }
 
 static bool is_up(const json_t *object)
@@ -147,7 +147,7 @@ bool claim_fetch(struct claim *ret_claim)
     json = gabion_json(command);
     parse(json, ret_claim);
     json_decref(json);
-    ret_claim->has_alarm = strstr(command->output, "mass-deletion") != NULL;
+    ret_claim->has_alarm = strstr(command->output, "mass-deletion") != nullptr;
     if (ret_claim->is_healthy != (command->status == 0)) {
         sim_fail("status is false", "it exits with %d after %s",
                  command->status, command->output);

@@ -35,7 +35,7 @@ void *grown(void *items, size_t n, size_t item_size)
     void *result =
         powerof2(n) ? reallocarray(items, MAX(2 * n, 1), item_size) : items;
 
-    assert(result != NULL);
+    assert(result != nullptr);
     return result;
 }
 
@@ -77,7 +77,7 @@ static bool parse(uint8_t *segment, size_t size, struct copy *copy)
 static bool is_hit(const struct copy *copy)
 {
     for (const struct damage *damage = disk_damages(copy->node->disk);
-         damage != NULL; damage = damage->next) {
+         damage != nullptr; damage = damage->next) {
         uint64_t size = damage->type == DAMAGE_SECTOR ? SECTOR_SIZE : 1;
 
         if (damage->gone_ns == NEVER &&
@@ -99,7 +99,7 @@ static void scan(struct scanned *segment)
     uint8_t *bytes =
         (uint8_t *)files_read(copy.node->machine, copy.path, &size);
 
-    segment->copies = (struct copies){ NULL, 0 };
+    segment->copies = (struct copies){ nullptr, 0 };
     while (copy.offset + FIXED_HEADER < size) {
         bool is_block = bytes[copy.offset] == 'G' && parse(bytes, size, &copy);
 
@@ -133,10 +133,10 @@ static void read_segment(void *context, const struct file_info *info)
     if (info->kind != FILE_SEGMENT) {
         return;
     }
-    while (segment != NULL && strcmp(segment->path, info->path) != 0) {
+    while (segment != nullptr && strcmp(segment->path, info->path) != 0) {
         segment = segment->next;
     }
-    if (segment == NULL) {
+    if (segment == nullptr) {
         segment = sim_alloc(sizeof *segment);
         *segment = (struct scanned){ .node = reading->node,
                                      .path = sim_format("%s", info->path),
@@ -167,14 +167,14 @@ static bool is_marked(sqlite3 *index, const struct copy *copy)
 void copies_read(const struct sim_node *node, struct copies *copies)
 {
     struct reading reading = { node, copies };
-    sqlite3 *index = NULL;
+    sqlite3 *index = nullptr;
     size_t first = copies->n;
 
     files_list(node->machine, node->data, read_segment, &reading);
     for (size_t i = first; i < copies->n; i++) {
         if (copies->items[i].state == COPY_LATENT) {
-            index = index != NULL ? index : database_of_blocks(node);
-            if (index != NULL && is_marked(index, &copies->items[i])) {
+            index = index != nullptr ? index : database_of_blocks(node);
+            if (index != nullptr && is_marked(index, &copies->items[i])) {
                 copies->items[i].state = COPY_MARKED;
             }
         }

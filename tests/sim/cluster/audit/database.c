@@ -54,14 +54,14 @@ static struct content checkpoint(const struct content *file,
     const uint8_t **logged = sim_alloc(n * sizeof *logged);
     uint8_t *pages = sqlite3_malloc64(n * PAGE);
 
-    assert(pages != NULL);
+    assert(pages != nullptr);
     for (size_t at = LOG_HEADER; at < end; at += FRAME) {
         if (big32(log->bytes + at) <= n) {
             logged[big32(log->bytes + at) - 1] = log->bytes + at + FRAME_HEADER;
         }
     }
-    for (size_t i = 0; pages != NULL && i < n; i++) {
-        if (logged[i] != NULL) {
+    for (size_t i = 0; pages != nullptr && i < n; i++) {
+        if (logged[i] != nullptr) {
             memcpy(pages + i * PAGE, logged[i], PAGE);
         } else if (i >= file->size / PAGE) {
             memset(pages + i * PAGE, 0, PAGE);
@@ -69,7 +69,7 @@ static struct content checkpoint(const struct content *file,
             memcpy(pages + i * PAGE, file->bytes + i * PAGE, PAGE);
         } else {
             sqlite3_free(pages);
-            pages = NULL;
+            pages = nullptr;
         }
     }
     free(logged);
@@ -78,10 +78,10 @@ static struct content checkpoint(const struct content *file,
 
 static sqlite3 *open_pages(struct content pages)
 {
-    sqlite3 *database = NULL;
+    sqlite3 *database = nullptr;
 
-    if (pages.bytes == NULL) {
-        return NULL;
+    if (pages.bytes == nullptr) {
+        return nullptr;
     }
     pages.bytes[18] = pages.bytes[19] = 1; /* it has no log any more */
     if (sqlite3_open(":memory:", &database) != SQLITE_OK ||
@@ -97,9 +97,9 @@ static sqlite3 *open_pages(struct content pages)
 static sqlite3 *open_copy(const struct sim_node *node, char *path)
 {
     char *log_path = sim_format("%s-wal", path);
-    struct content file = { NULL, 0 };
-    struct content log = { NULL, 0 };
-    sqlite3 *database = NULL;
+    struct content file = { nullptr, 0 };
+    struct content log = { nullptr, 0 };
+    sqlite3 *database = nullptr;
 
     file.bytes = (uint8_t *)files_read(node->machine, path, &file.size);
     log.bytes = (uint8_t *)files_read(node->machine, log_path, &log.size);
@@ -128,7 +128,7 @@ sqlite3 *database_of_blocks(const struct sim_node *node)
     sqlite3 *database =
         open_copy(node, sim_format("%s/blocks/index.db", node->data));
 
-    return database != NULL
+    return database != nullptr
                ? database
                : open_copy(node, sim_format("%s/meta/index.db", node->data));
 }
@@ -150,10 +150,10 @@ bool database_exists(const struct sim_node *node, unsigned shard)
 
 int64_t database_number(sqlite3 *database, const char *query)
 {
-    sqlite3_stmt *rows = NULL;
+    sqlite3_stmt *rows = nullptr;
     int64_t number = -1;
 
-    if (sqlite3_prepare_v2(database, query, -1, &rows, NULL) == SQLITE_OK &&
+    if (sqlite3_prepare_v2(database, query, -1, &rows, nullptr) == SQLITE_OK &&
         sqlite3_step(rows) == SQLITE_ROW) {
         number = sqlite3_column_int64(rows, 0);
     }
@@ -179,12 +179,12 @@ static bool is_same_row(sqlite3_stmt *first, sqlite3_stmt *second)
 static bool is_same_table(sqlite3 *first, sqlite3 *second, const char *table)
 {
     char *query = sim_format("SELECT * FROM \"%s\" NOT INDEXED", table);
-    sqlite3_stmt *rows[2] = { NULL, NULL };
+    sqlite3_stmt *rows[2] = { nullptr, nullptr };
     bool is_same = true;
     int code = SQLITE_ROW;
 
-    (void)sqlite3_prepare_v2(first, query, -1, &rows[0], NULL);
-    (void)sqlite3_prepare_v2(second, query, -1, &rows[1], NULL);
+    (void)sqlite3_prepare_v2(first, query, -1, &rows[0], nullptr);
+    (void)sqlite3_prepare_v2(second, query, -1, &rows[1], nullptr);
     while (is_same && code == SQLITE_ROW) {
         code = sqlite3_step(rows[0]);
         is_same = code == sqlite3_step(rows[1]) &&
@@ -199,15 +199,15 @@ static bool is_same_table(sqlite3 *first, sqlite3 *second, const char *table)
 
 char *database_compare(sqlite3 *first, sqlite3 *second)
 {
-    sqlite3_stmt *tables = NULL;
-    char *different = NULL;
+    sqlite3_stmt *tables = nullptr;
+    char *different = nullptr;
 
     if (sqlite3_prepare_v2(
             first, "SELECT name FROM sqlite_schema WHERE type = 'table'", -1,
-            &tables, NULL) != SQLITE_OK) {
+            &tables, nullptr) != SQLITE_OK) {
         return sim_format("sqlite_schema");
     }
-    while (different == NULL && sqlite3_step(tables) == SQLITE_ROW) {
+    while (different == nullptr && sqlite3_step(tables) == SQLITE_ROW) {
         const char *table = (const char *)sqlite3_column_text(tables, 0);
 
         if (!is_same_table(first, second, table)) {

@@ -32,20 +32,20 @@ static char *is_converted(const struct claim *claim,
         sqlite3 *database =
             database_of_shard(&sim_cluster.nodes[claim->shards[i].newest], i);
 
-        if (database != NULL) {
+        if (database != nullptr) {
             n = database_number(database,
                                 "SELECT count(*) FROM object JOIN extent"
                                 " USING (session, serial) WHERE unit >> 32");
         }
         (void)sqlite3_close(database);
     }
-    return n == 0 ? NULL
+    return n == 0 ? nullptr
                   : sim_format("%" PRId64 " objects or extents are narrow", n);
 }
 
 void narrow_await_conversion(void)
 {
-    verdict_await("narrow data stays", CONVERSION_NS, is_converted, NULL);
+    verdict_await("narrow data stays", CONVERSION_NS, is_converted, nullptr);
 }
 
 /* verdict_condition */
@@ -55,7 +55,7 @@ static char *is_shown(const struct claim *claim,
 {
     (void)census;
     (void)context;
-    return claim->n_narrow > 0 ? NULL : sim_format("status shows none");
+    return claim->n_narrow > 0 ? nullptr : sim_format("status shows none");
 }
 
 struct sample {
@@ -108,7 +108,7 @@ static void write_without(struct program *program, const struct sim_node *node)
                      file.path, node->id);
         }
     }
-    verdict_await("narrow data is hidden", SETUP_NS, is_shown, NULL);
+    verdict_await("narrow data is hidden", SETUP_NS, is_shown, nullptr);
     read_files("narrow");
     service_release(node);
     services_await();

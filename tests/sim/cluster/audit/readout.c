@@ -15,10 +15,10 @@
 /* Snapshots can expire meanwhile. */
 static char *describe(const char *path, int rc)
 {
-    bool may_expire = strstr(path, "/.snapshots") != NULL;
+    bool may_expire = strstr(path, "/.snapshots") != nullptr;
 
     return rc >= 0 || (may_expire && (rc == -ENOENT || rc == -ESTALE))
-               ? NULL
+               ? nullptr
                : sim_format("%s gives %s", path, strerrorname_np(-rc));
 }
 
@@ -65,7 +65,7 @@ static char *read_tree(struct program *program, const char *path)
     int n = sys_list(program, path, &entries);
     char *problem = describe(path, n);
 
-    for (int i = 0; i < n && problem == NULL; i++) {
+    for (int i = 0; i < n && problem == nullptr; i++) {
         char *child =
             sim_format("%s/%s", path[1] != '\0' ? path : "", entries[i].name);
 
@@ -96,7 +96,7 @@ char *readout_everything(void)
     }
     program = program_new(mount, 0);
     problem = read_tree(program, "/");
-    if (problem == NULL) {
+    if (problem == nullptr) {
         problem = read_tree(program, WORK_DIRECTORY "/.snapshots");
     }
     program_free(program);

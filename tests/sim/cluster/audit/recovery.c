@@ -52,7 +52,7 @@ static char *find_weak_stripe(struct recovery *recovery,
             return counted_describe(object, i);
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* verdict_condition */
@@ -61,18 +61,19 @@ static char *is_redundant(const struct claim *claim,
                           void *context)
 {
     struct recovery *recovery = context;
-    char *problem = NULL;
+    char *problem = nullptr;
 
     recovery->has_latent_damage = false;
-    for (size_t i = 0; problem == NULL && i < recovery->first->n_objects; i++) {
+    for (size_t i = 0; problem == nullptr && i < recovery->first->n_objects;
+         i++) {
         const struct counted *object =
             sim_census_find(census, recovery->first->objects[i].name);
 
-        if (object != NULL && object->state == COUNTED_LIVE) {
+        if (object != nullptr && object->state == COUNTED_LIVE) {
             problem = find_weak_stripe(recovery, claim, object);
         }
     }
-    if (problem == NULL &&
+    if (problem == nullptr &&
         (!claim->is_settled || !claim_has_shards_healed(claim->begin_ns - 1) ||
          !claim->is_healthy)) {
         return sim_format("no block is missing, but status has a problem");
@@ -92,20 +93,21 @@ static char *is_collected(const struct claim *claim,
         const struct counted *object =
             sim_census_find(census, first->objects[i].name);
 
-        if (first->objects[i].state == COUNTED_GARBAGE && object != NULL &&
+        if (first->objects[i].state == COUNTED_GARBAGE && object != nullptr &&
             object->state == COUNTED_GARBAGE) {
             return counted_describe(object, 0);
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* ----------------------------------------------------------------- metadata */
 
 static bool has_damaged_database(const struct disk *disk)
 {
-    for (const struct damage *damage = disk != NULL ? disk_damages(disk) : NULL;
-         damage != NULL; damage = damage->next) {
+    for (const struct damage *damage = disk != nullptr ? disk_damages(disk)
+                                                       : nullptr;
+         damage != nullptr; damage = damage->next) {
         if (damage->gone_ns == NEVER &&
             (damage->kind & (FILE_SHARD | FILE_RAFT | FILE_INDEX)) != 0) {
             return true;
@@ -135,11 +137,12 @@ static bool compare_replica(sqlite3 *reference,
     static const char query[] = "SELECT applied FROM counter";
     sqlite3 *database = database_of_shard(node, shard);
     bool is_level =
-        reference != NULL && database != NULL &&
+        reference != nullptr && database != nullptr &&
         database_number(database, query) == database_number(reference, query);
-    const char *table = is_level ? database_compare(reference, database) : NULL;
+    const char *table =
+        is_level ? database_compare(reference, database) : nullptr;
 
-    if (table != NULL) {
+    if (table != nullptr) {
         sim_fail("replicas differ", "in the table %s of shard %u on node %u",
                  table, shard, node->id);
     }
@@ -202,15 +205,15 @@ void audit_recovery(void)
     struct recovery recovery = { .first = sim_census_take(),
                                  .states = COPY_INTACT | COPY_LATENT };
     struct program *program =
-        choose_flag("audit.churn", 20) ? churn_prepare() : NULL;
+        choose_flag("audit.churn", 20) ? churn_prepare() : nullptr;
 
-    if (program != NULL) {
+    if (program != nullptr) {
         churn_start(SECOND);
     }
     verdict_await("redundancy does not return",
                   REPAIR_NS + sim_cluster.dead_after_ns, is_redundant,
                   &recovery);
-    if (program != NULL) {
+    if (program != nullptr) {
         verdict_await("garbage stays", REPAIR_NS, is_collected, recovery.first);
         churn_stop();
         churn_remove(program);
@@ -266,11 +269,12 @@ static char *find_leftover_rows(const struct claim *claim, unsigned shard)
     };
     sqlite3 *database = database_of_shard(
         &sim_cluster.nodes[claim->shards[shard].newest], shard);
-    char *problem =
-        database == NULL ? sim_format("shard %u is damaged", shard) : NULL;
+    char *problem = database == nullptr
+                        ? sim_format("shard %u is damaged", shard)
+                        : nullptr;
 
     for (size_t i = 0;
-         problem == NULL && i < sizeof leftovers / sizeof *leftovers; i++) {
+         problem == nullptr && i < sizeof leftovers / sizeof *leftovers; i++) {
         char *query = sim_format("SELECT count(*) FROM %s", leftovers[i]);
         int64_t n = database_number(database, query);
 
@@ -292,7 +296,7 @@ static bool has_grace_period(const struct claim *claim)
         sqlite3 *database =
             database_of_shard(&sim_cluster.nodes[claim->shards[i].newest], i);
 
-        has = database != NULL &&
+        has = database != nullptr &&
               database_number(
                   database,
                   "SELECT 1 FROM meta, orphan"
@@ -324,7 +328,7 @@ static char *is_empty(const struct claim *claim,
                       const struct sim_census *census,
                       void *context)
 {
-    char *problem = NULL;
+    char *problem = nullptr;
 
     (void)context;
     for (size_t i = 0; i < census->n_objects; i++) {
@@ -346,7 +350,7 @@ static char *is_empty(const struct claim *claim,
     if (claim->n_blocks > 0 || !claim->is_healthy) {
         return sim_format("no object is left, but status has a problem");
     }
-    for (unsigned i = 0; problem == NULL && i < claim->n_shards; i++) {
+    for (unsigned i = 0; problem == nullptr && i < claim->n_shards; i++) {
         problem = find_leftover_rows(claim, i);
     }
     return problem;
@@ -360,7 +364,7 @@ static char *is_empty_but_for_grace(const struct claim *claim,
     return claim->is_settled && claim_has_shards_healed(claim->begin_ns - 1) &&
                    has_only_live_blocks(claim, census) &&
                    has_grace_period(claim)
-               ? NULL
+               ? nullptr
                : is_empty(claim, census, context);
 }
 
@@ -389,7 +393,7 @@ void audit_emptiness(void)
     }
     verdict_await("space is not freed",
                   FREEING_NS + 3 * sim_cluster.orphan_after_ns,
-                  is_patient ? is_empty : is_empty_but_for_grace, NULL);
+                  is_patient ? is_empty : is_empty_but_for_grace, nullptr);
     /* Files that steady_check() has destroyed may be in a grace period. */
     check_with_fsck(has_wounds && claim_latest()->n_blocks > 0 ? " --metadata"
                                                                : "");

@@ -49,7 +49,7 @@ static int expect(int rc, const char *call)
 
 static int open_file(struct mover *mover, struct model_file *file)
 {
-    if (file->bytes == NULL) {
+    if (file->bytes == nullptr) {
         file->bytes = sim_alloc(FILE_SIZE_MAX);
         file->size = 0;
     }
@@ -76,7 +76,7 @@ static void write_some(struct mover *mover, struct model_file *file, int fd)
 static void forget(struct model_file *file)
 {
     free(file->bytes);
-    file->bytes = NULL;
+    file->bytes = nullptr;
 }
 
 static void change(struct mover *mover)
@@ -85,7 +85,7 @@ static void change(struct mover *mover)
     struct rng *rng = &mover->rng;
     struct model_file *file = &mover->files[1 + rng_below(rng, N_FILES - 1)];
     struct model_file *other = &mover->files[1 + rng_below(rng, N_FILES - 1)];
-    uint64_t kind = file->bytes != NULL ? rng_below(rng, 8) : 0;
+    uint64_t kind = file->bytes != nullptr ? rng_below(rng, 8) : 0;
 
     if (kind < 3) {
         int fd = open_file(mover, file);
@@ -98,7 +98,7 @@ static void change(struct mover *mover)
         forget(other);
         other->bytes = file->bytes;
         other->size = file->size;
-        file->bytes = NULL;
+        file->bytes = nullptr;
     } else if (kind == 6) {
         EXPECT(sys_unlink(program, file->path));
         forget(file);
@@ -144,16 +144,16 @@ static void verify(const struct mover *mover, struct program *reader)
         int rc =
             fd < 0 ? fd : sys_pread(reader, fd, bytes, FILE_SIZE_MAX + 1, 0);
 
-        if (file->bytes == NULL
+        if (file->bytes == nullptr
                 ? rc != -ENOENT
                 : rc != (int)file->size ||
                       memcmp(bytes, file->bytes, file->size) != 0) {
             sim_fail("replay: wrong file",
                      "%s gives %d, and should have %d bytes", file->path, rc,
-                     file->bytes != NULL ? (int)file->size : -1);
+                     file->bytes != nullptr ? (int)file->size : -1);
         }
         EXPECT(fd >= 0 ? sys_close(reader, fd) : 0);
-        n_names -= file->bytes != NULL;
+        n_names -= file->bytes != nullptr;
     }
     for (size_t i = 0; i < N_DIRECTORIES; i++) {
         struct sys_entry *entries;
@@ -185,7 +185,7 @@ static void replay(struct mover *mover, const struct journal_copy *copy)
 static void replay_stale(struct mover *mover)
 {
     for (size_t i = 0; i < N_STALE; i++) {
-        if (mover->stale[i] != NULL && rng_one_in(&mover->rng, 2)) {
+        if (mover->stale[i] != nullptr && rng_one_in(&mover->rng, 2)) {
             replay(mover, mover->stale[i]);
         }
     }
@@ -252,7 +252,7 @@ void replays_check(void)
     for (size_t i = 0; i < N_FILES; i++) {
         struct model_file *file = &mover.files[i];
 
-        EXPECT(file->bytes != NULL ? sys_unlink(reader, file->path) : 0);
+        EXPECT(file->bytes != nullptr ? sys_unlink(reader, file->path) : 0);
         forget(file);
         free(file->path);
     }

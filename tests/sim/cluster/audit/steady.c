@@ -122,7 +122,7 @@ static char *is_stored(const struct claim *claim,
         sqlite3 *database = database_of_shard(
             &sim_cluster.nodes[claim->shards[shard].newest], shard);
 
-        for (unsigned i = 0; database != NULL && i < N_FILES; i++) {
+        for (unsigned i = 0; database != nullptr && i < N_FILES; i++) {
             struct sample *file = &steady->files[i];
             int64_t session = of_first_extent(database, file, "session");
 
@@ -139,7 +139,7 @@ static char *is_stored(const struct claim *claim,
     return n_found < N_FILES || !claim->is_settled
                ? sim_format("%u new files are stored, or blocks still move",
                             n_found)
-               : NULL;
+               : nullptr;
 }
 
 /* --------------------------------------------------------------- conditions */
@@ -229,11 +229,11 @@ static void end_conditions(struct steady *steady)
     for (unsigned i = 0; i < steady->n_links; i++) {
         network_remove_fault(&steady->links[i]);
     }
-    if (steady->slow != NULL) {
+    if (steady->slow != nullptr) {
         disk_end_fault(steady->slow->disk, DISK_SLOW);
         event_end(steady->slowness);
     }
-    if (steady->down != NULL) {
+    if (steady->down != nullptr) {
         service_release(steady->down);
     }
     churn_stop();
@@ -256,7 +256,7 @@ static void wound_copy(struct steady *steady, const struct copy *copy)
     const struct damage *damage =
         disk_damage_at(copy->node->machine, copy->path, offset, type);
 
-    if (damage != NULL) {
+    if (damage != nullptr) {
         steady->wounds[steady->n_wounds++] = (struct wound){ *copy, damage };
         report_count("fault.steady.%s", type == DAMAGE_ROT ? "rot" : "sector");
         trace(TRACE_STEPS,
@@ -298,7 +298,7 @@ static void wound_files(struct steady *steady)
         const struct counted *object =
             sim_census_find(census, steady->files[i].object);
 
-        for (unsigned j = 0; object != NULL && j < object->n_stripes; j++) {
+        for (unsigned j = 0; object != nullptr && j < object->n_stripes; j++) {
             wound_stripe(steady, object, j);
         }
     }
@@ -311,8 +311,8 @@ static uint64_t find_reachable(const struct steady *steady,
 {
     struct spread spread = spread_of(object, stripe, COPY_INTACT);
 
-    return spread_on(&spread, steady->down != NULL ? ~node_bit(steady->down)
-                                                   : ALL_NODES);
+    return spread_on(&spread, steady->down != nullptr ? ~node_bit(steady->down)
+                                                      : ALL_NODES);
 }
 
 static bool is_readable(const struct steady *steady,
@@ -325,7 +325,7 @@ static bool is_readable(const struct steady *steady,
 
 static bool is_whole(const struct steady *steady, const struct counted *object)
 {
-    for (unsigned i = 0; object != NULL && i < object->n_stripes; i++) {
+    for (unsigned i = 0; object != nullptr && i < object->n_stripes; i++) {
         if (!is_readable(steady, object, i)) {
             return false;
         }
@@ -392,7 +392,7 @@ static char *is_rebuilt(const struct claim *claim,
         const struct copy *copy = &steady->wounds[i].copy;
         const struct counted *object = sim_census_find(census, copy->object);
 
-        if (object != NULL && object->state == COUNTED_LIVE &&
+        if (object != nullptr && object->state == COUNTED_LIVE &&
             is_found(steady, &steady->wounds[i], object) &&
             is_readable(steady, object, copy->stripe) &&
             (find_reachable(steady, object, copy->stripe) >> copy->index & 1) ==
@@ -400,7 +400,7 @@ static char *is_rebuilt(const struct claim *claim,
             return counted_describe(object, copy->stripe);
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* verdict_condition. The row of an object stays while a node is down. */
@@ -415,16 +415,16 @@ static char *is_deleted(const struct claim *claim,
         const struct counted *object =
             sim_census_find(census, steady->files[i].object);
 
-        if (steady->files[i].is_removed && object != NULL) {
+        if (steady->files[i].is_removed && object != nullptr) {
             struct spread spread = spread_of(object, 0, COPY_INTACT);
 
             if (spread_on(&spread, steady->sound) != 0 ||
-                (object->state != COUNTED_UNKNOWN && steady->down == NULL)) {
+                (object->state != COUNTED_UNKNOWN && steady->down == nullptr)) {
                 return counted_describe(object, 0);
             }
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 void steady_check(void)

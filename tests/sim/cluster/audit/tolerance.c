@@ -25,9 +25,9 @@ void audit_note_log(const char *line, size_t size)
 {
     static const char words[] = " step=\"remove\" replica=";
 
-    if (memmem(line, size, words, sizeof words - 1) != NULL) {
+    if (memmem(line, size, words, sizeof words - 1) != nullptr) {
         const char *last = memrchr(line, '=', size);
-        unsigned long id = strtoul(last + 1, NULL, 10);
+        unsigned long id = strtoul(last + 1, nullptr, 10);
 
         assert(id >= 1 && id <= MANY_NODES_MAX);
         removed_ns[id - 1] = now_ns();
@@ -36,8 +36,9 @@ void audit_note_log(const char *line, size_t size)
 
 static bool has_damaged_metadata(const struct disk *disk)
 {
-    for (const struct damage *damage = disk != NULL ? disk_damages(disk) : NULL;
-         damage != NULL; damage = damage->next) {
+    for (const struct damage *damage = disk != nullptr ? disk_damages(disk)
+                                                       : nullptr;
+         damage != nullptr; damage = damage->next) {
         if ((damage->kind & METADATA_FILES) != 0 &&
             !claim_has_shards_healed(damage->gone_ns)) {
             return true;

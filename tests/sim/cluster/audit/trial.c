@@ -57,7 +57,7 @@ static bool is_no_node(const struct process *process)
 /* Status cannot know of damage that no node has read yet. */
 static void mend(struct disk *disk)
 {
-    if (disk != NULL) {
+    if (disk != nullptr) {
         disk_end_all_faults(disk);
         disk_undo_unread_damage(disk);
     }
@@ -206,7 +206,7 @@ static void begin_change(struct trial *trial)
 {
     const char *change = trial_change_any(trial->subject, &trial->rng);
 
-    trial->change = change != NULL ? change : trial->change;
+    trial->change = change != nullptr ? change : trial->change;
     thread_sleep(rng_scale(&trial->rng, 100 * MILLISECOND, 3 * SECOND));
     sim_census_free(verdict_check(&trial->claim));
 }
@@ -403,7 +403,7 @@ static const char *run(void *context)
     unsigned victims;
     char *problem;
 
-    trial->unsupervised = cluster_nodes_on(NULL);
+    trial->unsupervised = cluster_nodes_on(nullptr);
     isolate();
     if (has_unknown_damage()) {
         return "unknown_damage";
@@ -417,7 +417,7 @@ static const char *run(void *context)
     sim_census_free(census);
     fail_nodes(trial, victims);
     problem = readout_everything();
-    if (problem == NULL) {
+    if (problem == nullptr) {
         return sim_format("%s.%s.%s", trial->witness,
                           domain_names[promise.domain], trial->change);
     }
@@ -438,7 +438,7 @@ int64_t trial_move_delay_ns(void)
 
 void trial_hold(struct rng *rng)
 {
-    static const char *const spared[] = { NULL };
+    static const char *const spared[] = { nullptr };
     struct trial trial = { .rng = { rng_next(rng) }, .change = "unchanged" };
 
     branch_run("audit.trial", spared, run, &trial);
@@ -455,8 +455,8 @@ static void hold_trials(void *context)
         struct rng rng = rng_named("trial", (uint64_t)i);
         int64_t part_ns = (*end_ns - begin_ns) / n;
 
-        (void)thread_wait(NULL, begin_ns + i * part_ns +
-                                    (int64_t)rng_below(&rng, part_ns));
+        (void)thread_wait(nullptr, begin_ns + i * part_ns +
+                                       (int64_t)rng_below(&rng, part_ns));
         trial_hold(&rng);
     }
 }
@@ -466,5 +466,5 @@ void trials_start(int64_t end_ns)
     static int64_t kept_end_ns;
 
     kept_end_ns = end_ns;
-    (void)thread_start(NULL, "trial", hold_trials, &kept_end_ns);
+    (void)thread_start(nullptr, "trial", hold_trials, &kept_end_ns);
 }

@@ -105,7 +105,7 @@ static bool set_zone(const struct sim_node *subject, struct rng *rng)
 static bool set_zones(const struct sim_node *subject, struct rng *rng)
 {
     (void)subject;
-    return node_commands_set_zones(rng, NULL);
+    return node_commands_set_zones(rng, nullptr);
 }
 
 static bool spread(const struct sim_node *subject, struct rng *rng)
@@ -182,5 +182,5 @@ const char *trial_change_any(const struct sim_node *subject, struct rng *rng)
     };
     const struct change *change = &PICK(rng, changes);
 
-    return change->begin(subject, rng) ? change->name : NULL;
+    return change->begin(subject, rng) ? change->name : nullptr;
 }

@@ -44,7 +44,7 @@ static char *refute(const struct claim *claim,
                                               claim->domains[DOMAIN_NODE], m)) {
         return sim_format("the cluster is healthy");
     }
-    return NULL;
+    return nullptr;
 }
 
 /* ----------------------------------------------------------------- metadata */
@@ -73,7 +73,7 @@ static void check_shard(const struct claim *claim,
         spread.held[i] = holders & replicas & 1u << i;
     }
     wrong = refute(claim, &spread, n / 2 + 1, (n - 1) / 2);
-    if (wrong != NULL) {
+    if (wrong != nullptr) {
         sim_fail("status is false",
                  "it claims that %s, but shard %u belongs on the nodes %#x, is "
                  "on %#x, and %#x are up",
@@ -113,7 +113,7 @@ static char *refute_object(const struct claim *claim,
                                                   << ASSUMED_INDEX;
         }
         wrong = refute(claim, &spread, before->k, before->m);
-        if (wrong != NULL) {
+        if (wrong != nullptr) {
             char *places = counted_describe(after, stripe);
             char *text = sim_format(
                 "at %.3f s it claimed that %s, with the nodes %#x up, but %s",
@@ -124,7 +124,7 @@ static char *refute_object(const struct claim *claim,
             return text;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* A replica that lags still has the rows of deleted objects. This waits for one
@@ -147,7 +147,7 @@ static bool is_still_live(const struct counted *object)
         thread_sleep(LAG_NS);
         census = sim_census_take();
         now = sim_census_find(census, object->name);
-        is_live = now != NULL && now->state == COUNTED_LIVE;
+        is_live = now != nullptr && now->state == COUNTED_LIVE;
         is_current = census->applied[shard] >= needed;
         sim_census_free(census);
     }
@@ -157,32 +157,32 @@ static bool is_still_live(const struct counted *object)
 static void check_objects(const struct claim *claim,
                           const struct sim_census *before)
 {
-    struct sim_census *after = NULL;
-    char *problem = NULL;
+    struct sim_census *after = nullptr;
+    char *problem = nullptr;
 
-    for (size_t i = 0; i < before->n_objects && problem == NULL; i++) {
+    for (size_t i = 0; i < before->n_objects && problem == nullptr; i++) {
         const struct counted *object = &before->objects[i];
         const struct counted *later;
         char *doubt = object->state == COUNTED_LIVE
                           ? refute_object(claim, object, object, 0)
-                          : NULL;
+                          : nullptr;
 
-        if (doubt == NULL) {
+        if (doubt == nullptr) {
             continue;
         }
         free(doubt);
-        after = after != NULL ? after : sim_census_take();
+        after = after != nullptr ? after : sim_census_take();
         later = sim_census_find(after, object->name);
-        if (later != NULL && later->state == COUNTED_LIVE) {
+        if (later != nullptr && later->state == COUNTED_LIVE) {
             problem = refute_object(claim, object, later,
                                     verdict_find_excused(object));
         }
-        if (problem != NULL && is_still_live(object)) {
+        if (problem != nullptr && is_still_live(object)) {
             sim_fail("status is false", "%s", problem);
         }
     }
     free(problem);
-    if (after != NULL) {
+    if (after != nullptr) {
         sim_census_free(after);
     }
 }
@@ -192,13 +192,13 @@ static void check_objects(const struct claim *claim,
 struct sim_census *verdict_check(struct claim *ret_claim)
 {
     struct sim_census *census = sim_census_take();
-    const struct process *ended[NODES_MAX] = { NULL };
+    const struct process *ended[NODES_MAX] = { nullptr };
     unsigned holders[SHARDS_MAX] = { 0 };
 
     for (unsigned i = 0; i < sim_cluster.n_nodes; i++) {
         const struct process *process = sim_cluster.nodes[i].process;
 
-        ended[i] = process != NULL && !process->is_alive ? process : NULL;
+        ended[i] = process != nullptr && !process->is_alive ? process : nullptr;
     }
     find_replicas(holders);
     if (!claim_fetch(ret_claim)) {
@@ -224,7 +224,7 @@ struct sim_census *verdict_check(struct claim *ret_claim)
  * can raise the alarm (failures.md, "The mass-deletion alarm"). */
 static void end_alarm(int64_t limit_ns)
 {
-    if (events_between(EVENT_DELAY, NULL, 0, now_ns())) {
+    if (events_between(EVENT_DELAY, nullptr, 0, now_ns())) {
         report_count("audit.alarm");
         (void)gabion_run(limit_ns, "scrub --allow-deletion");
     }
@@ -250,7 +250,7 @@ void verdict_await(const char *check,
                                          "replica of a shard is readable");
 
         sim_census_free(census);
-        if (problem == NULL) {
+        if (problem == nullptr) {
             return;
         }
         if (waited_ns > limit_ns) {
@@ -283,7 +283,8 @@ void audit_start(int64_t end_ns)
     struct claim claim;
 
     sim_census_free(verdict_check(&claim));
-    (void)thread_start(NULL, "audit", watch, lane_new("audit", gap_ns, end_ns));
+    (void)thread_start(nullptr, "audit", watch,
+                       lane_new("audit", gap_ns, end_ns));
     sim_census_watch_puts();
     trials_start(end_ns);
 }

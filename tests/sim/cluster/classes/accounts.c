@@ -174,7 +174,7 @@ static bool try_fetch(struct accounts *ret_accounts)
     int64_t before = sum_used();
     json_t *report = gabion_json(gabion_run(SETTLE_NS, "df --json"));
     const json_t *lines = json_object_get(report, "accounts");
-    bool has_lines = lines != NULL;
+    bool has_lines = lines != nullptr;
     char *text;
 
     for (unsigned i = 0; i < N_LINES; i++) {
@@ -325,7 +325,7 @@ void accounts_check_refusal(enum need need, uint64_t size, int64_t begin_ns)
         .size = (int64_t)size,
         .down = events_nodes(EVENT_NODE_DOWN, begin_ns - RETURN_NS, now_ns()),
     };
-    char *blocks = NULL;
+    char *blocks = nullptr;
     struct accounts now;
 
     trace(TRACE_STEPS, "a change of %d KiB is refused", (int)(size >> 10));
@@ -368,7 +368,7 @@ static void await(const char *check, int64_t limit_ns, condition *holds)
         struct accounts accounts = fetch(false);
         char *reason = holds(&accounts);
 
-        if (reason == NULL) {
+        if (reason == nullptr) {
             break;
         }
         if (now_ns() >= end_ns) {
@@ -395,7 +395,7 @@ static char *adds_up(const struct accounts *accounts)
     }
     return sum == accounts->lines[TOTAL] &&
                    is_between(sum, accounts->used_min, accounts->used_max)
-               ? NULL
+               ? nullptr
                : sim_format("the lines have %d KiB", (int)(sum >> 10));
 }
 
@@ -418,7 +418,7 @@ static char *agrees(const struct accounts *accounts)
                           (int)(sums.snapshot >> 10));
     }
     return is_between(lines[PREALLOCATED], granted, granted)
-               ? NULL
+               ? nullptr
                : sim_format("%d KiB are preallocated", (int)(granted >> 10));
 }
 
@@ -436,7 +436,7 @@ static char *is_clean(const struct accounts *accounts)
     int64_t live = lines[TOTAL] - lines[METADATA] - lines[DEAD];
 
     return lines[DEAD] <= live / DEAD_PART + WASTE_MAX * sim_cluster.n_nodes
-               ? NULL
+               ? nullptr
                : sim_format("%d KiB are live", (int)(live >> 10));
 }
 
@@ -453,7 +453,7 @@ static char *keeps_nothing(const struct accounts *accounts)
             return sim_format("the line %s is not 0", keys[i]);
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 void accounts_await_release(void)
@@ -479,7 +479,7 @@ static char *lacks_orphans(const struct accounts *accounts)
     }
     sim_census_free(census);
     return size <= ORPHANS_MAX
-               ? NULL
+               ? nullptr
                : sim_format("%d KiB are uncommitted", (int)(size >> 10));
 }
 
@@ -499,7 +499,7 @@ static char *is_empty(const struct accounts *accounts)
     sim_census_free(census);
     return lines[TOTAL] == lines[METADATA] + lines[DEAD] &&
                    lines[PREALLOCATED] == 0 && n_blocks == 0
-               ? NULL
+               ? nullptr
                : sim_format("there are no files, and %zu blocks", n_blocks);
 }
 

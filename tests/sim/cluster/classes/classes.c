@@ -40,7 +40,7 @@ static int64_t noticed_ns;            /* its failure or return */
 static bool must_spill(void)
 {
     unsigned n_up = room_count_nodes(CLASS_SSD) -
-                    (failed != NULL && room_class_of(failed) == CLASS_SSD);
+                    (failed != nullptr && room_class_of(failed) == CLASS_SSD);
 
     return room_has_nodes(user_tier(CLASS_HDD)) &&
            levels[CLASS_HDD] != LEVEL_FULL &&
@@ -60,16 +60,16 @@ static char *is_spill_right(const struct claim *claim,
                    room_is_exhausted() ||
                    (levels[CLASS_HDD] == LEVEL_FULL &&
                     room_may_suffice(user_tier(CLASS_HDD)))
-               ? NULL
+               ? nullptr
                : sim_format("the SSDs must%s spill",
                             must_spill() ? "" : " not");
 }
 
 static void check_spilling(struct rng *rng)
 {
-    (void)thread_wait(NULL, noticed_ns);
+    (void)thread_wait(nullptr, noticed_ns);
     verdict_await("wrong state of the hot tier", SPILL_NS, is_spill_right,
-                  NULL);
+                  nullptr);
     thread_sleep(MAP_NS);
     /* Full hard disks may gain space at any moment, which resumes spilling. */
     if (!room_is_exhausted() && levels[CLASS_HDD] != LEVEL_FULL) {
@@ -130,9 +130,9 @@ static void change_level(struct rng *rng)
 
 static void bring_back(void)
 {
-    if (failed != NULL) {
+    if (failed != nullptr) {
         service_release(failed);
-        failed = NULL;
+        failed = nullptr;
         noticed_ns = now_ns() + NOTICE_NS;
     }
     services_await();
@@ -140,7 +140,7 @@ static void bring_back(void)
 
 static void fail_or_bring_back(struct rng *rng)
 {
-    if (failed != NULL) {
+    if (failed != nullptr) {
         bring_back();
         thread_sleep(RETURN_NS);
     } else if (check_status().n_losable[DOMAIN_NODE] > 0) {

@@ -89,7 +89,7 @@ static void toggle_snapshot(struct rng *rng)
 
         /* snapshots.md: "`create` also fails if the cluster is full". */
         if (command->status != 0 &&
-            strstr(command->last_error, "cluster is full") == NULL) {
+            strstr(command->last_error, "cluster is full") == nullptr) {
             sim_fail("gabion snapshot fails", "%s", command->last_error);
         }
         pieces_set_snapshot(has_snapshot = command->status == 0);
@@ -241,7 +241,7 @@ static void overwrite_files(struct rng *rng)
         rivals[i] = (struct rival){ .file = (first + i) % GRANTED,
                                     .rng = { rng_next(rng) },
                                     .pieces_max = 2 * MIB_PIECES / n };
-        (void)thread_start(NULL, "rival", run_rival, &rivals[i]);
+        (void)thread_start(nullptr, "rival", run_rival, &rivals[i]);
     }
     for (struct rival *rival = rivals; rival < rivals + n; rival++) {
         while (!rival->has_ended) {

@@ -113,7 +113,7 @@ static bool strike(unsigned nodes,
     }
     last(is_caught ? length_ns : 0);
     for (unsigned i = 0; i < sim_cluster.n_nodes; i++) {
-        if (events[i] != NULL) {
+        if (events[i] != nullptr) {
             end_harm(&all[i], harm);
             event_end(events[i]);
         }
@@ -154,7 +154,7 @@ static bool pause_node(struct rng *rng)
 
 static bool black_out(struct rng *rng)
 {
-    return strike_briefly(cluster_nodes_on(NULL), HARM_POWER, rng);
+    return strike_briefly(cluster_nodes_on(nullptr), HARM_POWER, rng);
 }
 
 static bool lose_one(struct rng *rng)
@@ -222,7 +222,7 @@ static bool disturb(const char *what, struct link_fault fault, struct rng *rng)
 {
     const struct sim_node *node = pick_node(rng);
     const struct machine *other =
-        rng_one_in(rng, 2) ? cluster_pick(rng)->machine : NULL;
+        rng_one_in(rng, 2) ? cluster_pick(rng)->machine : nullptr;
     struct link_fault both[2] = { fault, fault };
     uint64_t directions = 1 + rng_below(rng, 3);
 
@@ -270,7 +270,7 @@ static bool reset(struct rng *rng)
 {
     const struct sim_node *node = pick_node(rng);
     const struct machine *other =
-        rng_one_in(rng, 2) ? cluster_pick(rng)->machine : NULL;
+        rng_one_in(rng, 2) ? cluster_pick(rng)->machine : nullptr;
     unsigned n_reset;
 
     if (is_resting() || !service_is_up(node)) {
@@ -292,7 +292,7 @@ static bool block(const char *what,
     struct connection *connection = connection_pick(
         node->process, CONNECTION_GRPC | CONNECTION_EXPRESS, rng);
 
-    if (connection == NULL || !begin_glitch()) {
+    if (connection == nullptr || !begin_glitch()) {
         return false;
     }
     if (!connection_add_fault(connection, kind, now_ns() + GLITCH_NS, rng)) {

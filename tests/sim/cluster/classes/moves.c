@@ -164,7 +164,7 @@ static char *are_shared(const struct claim *claim,
         }
     }
     return size <= (n_images * (2 + has_backup) + n_snapshots + 1) * IMAGE_SIZE
-               ? NULL
+               ? nullptr
                : sim_format("%u images take %zu bytes", n_images, (size_t)size);
 }
 
@@ -183,7 +183,7 @@ static char *is_converted(const struct claim *claim,
     (void)census;
     (void)context;
     return claim->n_narrow == 0
-               ? NULL
+               ? nullptr
                : sim_format("%d objects are narrow", (int)claim->n_narrow);
 }
 
@@ -295,7 +295,7 @@ static void run_round(unsigned round, struct rng *rng)
     check_sharing(round + 1);
     leave_room(CAPACITY);
     verdict_await("narrow data is not converted", SETTLE_NS, is_converted,
-                  NULL);
+                  nullptr);
     free(directory);
 }
 

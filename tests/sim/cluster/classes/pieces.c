@@ -132,7 +132,7 @@ void pieces_set_snapshot(bool exists)
 static int begin_change(unsigned file, struct rng *rng)
 {
     mishaps_begin_work();
-    if (writers[file] != NULL) {
+    if (writers[file] != nullptr) {
         program_free(writers[file]);
     }
     writers[file] = program_new(PICK(rng, mounts), 0);
@@ -237,7 +237,7 @@ void pieces_remove(unsigned file)
         rc = sys_truncate(user, paths[file], 0);
         require(rc == -ENOENT ? 0 : rc, "truncate");
     }
-    rc = user != NULL ? sys_unlink(user, paths[file]) : -ENOENT;
+    rc = user != nullptr ? sys_unlink(user, paths[file]) : -ENOENT;
     require(rc == -ENOENT && files[file].length == 0 ? 0 : rc, "unlink");
     if (rc == 0) {
         int fd = sys_open(user, "/d", O_RDONLY | O_DIRECTORY, 0);

@@ -71,12 +71,12 @@ void room_set_level(enum sim_class class, enum level level, struct rng *rng)
             continue;
         }
         disk_leave(node->disk, draw_free_space(level, rng));
-        if (shortages[i] != NULL) {
+        if (shortages[i] != nullptr) {
             event_end(shortages[i]);
         }
         shortages[i] = level != LEVEL_ROOMY
                            ? event_begin(EVENT_DISK_FULL, node->machine)
-                           : NULL;
+                           : nullptr;
     }
 }
 
@@ -85,7 +85,7 @@ void room_refill(void)
     for (unsigned i = 0; i < sim_cluster.n_nodes; i++) {
         struct disk *disk = sim_cluster.nodes[i].disk;
 
-        if (shortages[i] != NULL &&
+        if (shortages[i] != nullptr &&
             disk_available(disk) > room_reserve() + HEADROOM / 2) {
             disk_leave(disk, room_reserve() + HEADROOM / 2);
         }

@@ -243,7 +243,8 @@ const struct tier *user_tier(enum sim_class class)
 
 void user_start(void)
 {
-    char *policies[] = { choose_tier(CLASS_HDD), choose_tier(CLASS_SSD), NULL };
+    char *policies[] = { choose_tier(CLASS_HDD), choose_tier(CLASS_SSD),
+                         nullptr };
 
     policies[TIERED] = sim_format("%s --cold %s --after 30d",
                                   policies[CLASS_SSD], policies[CLASS_HDD]);

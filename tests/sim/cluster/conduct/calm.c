@@ -81,7 +81,7 @@ void calm_end(void)
 
 bool calm_is_steady(void)
 {
-    return is_checked && !events_between(unsteady, NULL, 0, now_ns());
+    return is_checked && !events_between(unsteady, nullptr, 0, now_ns());
 }
 
 void calm_check_call(int64_t began_ns, const char *text)

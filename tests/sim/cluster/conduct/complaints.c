@@ -14,7 +14,7 @@
 /* No allocation fails, and all processes speak the same protocol. */
 static const char *const impossible[] = {
     "Internal error",   "Cannot allocate memory", "out of memory",
-    "Invalid argument", "Protocol error",         NULL,
+    "Invalid argument", "Protocol error",         nullptr,
 };
 
 /* Without a fault, only the balancing of the cluster needs a few. */
@@ -22,22 +22,22 @@ static const char *const moves[] = {
     "repairing missing or misplaced blocks",
     "this node now leads",
     "changing the members",
-    NULL,
+    nullptr,
 };
 
 static bool has_any(const char *line, const char *const *phrases)
 {
-    while (*phrases != NULL && strstr(line, *phrases) == NULL) {
+    while (*phrases != nullptr && strstr(line, *phrases) == nullptr) {
         phrases++;
     }
-    return *phrases != NULL;
+    return *phrases != nullptr;
 }
 
 void complaints_check_log(const char *line)
 {
     static unsigned n_moves;
-    bool is_complaint =
-        strstr(line, "Z warn ") != NULL || strstr(line, "Z error ") != NULL;
+    bool is_complaint = strstr(line, "Z warn ") != nullptr ||
+                        strstr(line, "Z error ") != nullptr;
 
     if (is_complaint && has_any(line, impossible)) {
         sim_fail("impossible error", "%s", line);

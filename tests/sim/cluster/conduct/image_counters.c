@@ -8,7 +8,7 @@ typeof(objio_free) __real_objio_free, __wrap_objio_free;
 
 void __wrap_objio_free(struct objio *objio)
 {
-    if (objio != NULL) {
+    if (objio != nullptr) {
         struct objio_stats stats;
 
         objio_get_stats(objio, &stats);
@@ -24,7 +24,7 @@ typeof(inode_table_free) __real_inode_table_free, __wrap_inode_table_free;
 /* The table frees all inodes, so the check of the heap misses these. */
 void __wrap_inode_table_free(struct inode_table *table)
 {
-    if (table != NULL) {
+    if (table != nullptr) {
         uint64_t n = 0;
 
         HASH_TABLE_FOR_EACH (link, &table->inodes) {

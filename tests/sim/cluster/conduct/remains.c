@@ -48,10 +48,10 @@ typedef char *row_search(sqlite3 *database);
 static char *find_row(sqlite3 *database, const char *set)
 {
     char *text = sim_format("SELECT * FROM %s", set);
-    sqlite3_stmt *rows = NULL;
+    sqlite3_stmt *rows = nullptr;
     bool is_found;
 
-    if (sqlite3_prepare_v2(database, text, -1, &rows, NULL) != SQLITE_OK) {
+    if (sqlite3_prepare_v2(database, text, -1, &rows, nullptr) != SQLITE_OK) {
         sim_fail("audit failed", "%s", sqlite3_errmsg(database));
     }
     is_found = sqlite3_step(rows) == SQLITE_ROW;
@@ -68,16 +68,16 @@ static char *find_row(sqlite3 *database, const char *set)
     }
     if (!is_found) {
         free(text);
-        return NULL;
+        return nullptr;
     }
     return text;
 }
 
 static char *find_any(sqlite3 *database, const char *const *sets, size_t n)
 {
-    char *found = NULL;
+    char *found = nullptr;
 
-    for (size_t i = 0; i < n && found == NULL; i++) {
+    for (size_t i = 0; i < n && found == nullptr; i++) {
         found = find_row(database, sets[i]);
     }
     return found;
@@ -91,15 +91,15 @@ static char *find_backlog(sqlite3 *database)
 static char *find_remains(sqlite3 *database)
 {
     char *found = find_any(database, sums, sizeof sums / sizeof *sums);
-    sqlite3_stmt *tables = NULL;
+    sqlite3_stmt *tables = nullptr;
 
     if (sqlite3_prepare_v2(database,
                            "SELECT name FROM sqlite_schema WHERE type = 'table'"
                            " AND name NOT IN (" LASTING ")",
-                           -1, &tables, NULL) != SQLITE_OK) {
+                           -1, &tables, nullptr) != SQLITE_OK) {
         sim_fail("audit failed", "%s", sqlite3_errmsg(database));
     }
-    while (found == NULL && sqlite3_step(tables) == SQLITE_ROW) {
+    while (found == nullptr && sqlite3_step(tables) == SQLITE_ROW) {
         const char *table = (const char *)sqlite3_column_text(tables, 0);
 
         found = find_any(database, &table, 1);
@@ -110,12 +110,12 @@ static char *find_remains(sqlite3 *database)
 
 static char *search_shard(unsigned shard, row_search *search)
 {
-    char *found = NULL;
+    char *found = nullptr;
 
-    for (unsigned i = 0; found == NULL && i < sim_cluster.n_nodes; i++) {
+    for (unsigned i = 0; found == nullptr && i < sim_cluster.n_nodes; i++) {
         sqlite3 *database = database_of_shard(&sim_cluster.nodes[i], shard);
 
-        found = database != NULL ? search(database) : NULL;
+        found = database != nullptr ? search(database) : nullptr;
         (void)sqlite3_close(database);
     }
     return found;
@@ -127,7 +127,7 @@ static void await_none(const char *check, row_search *search)
     char *found;
 
     for (unsigned i = 0; i < sim_cluster.n_shards && calm_is_steady(); i++) {
-        while ((found = search_shard(i, search)) != NULL) {
+        while ((found = search_shard(i, search)) != nullptr) {
             if (now_ns() > end_ns) {
                 sim_fail(check, "in shard %u: %s", i, found);
             }

@@ -31,7 +31,8 @@ static void disturb(const char *what)
     const struct process *process = process_self();
 
     (void)snprintf(rest.unrest, sizeof rest.unrest, "%s %s: %s",
-                   process != NULL ? process->name : "-", thread_name(), what);
+                   process != nullptr ? process->name : "-", thread_name(),
+                   what);
     rest.since_ns = now_ns();
     rest.n_requests = rest.n_locks = 0;
 }
@@ -73,7 +74,7 @@ void rest_await(void)
         if (now_ns() > end_ns) {
             sim_fail("cluster does not rest", "%s", rest.unrest);
         }
-        (void)thread_wait(NULL, rest.since_ns + REST_NS);
+        (void)thread_wait(nullptr, rest.since_ns + REST_NS);
     }
     rest.is_awaited = false;
 }

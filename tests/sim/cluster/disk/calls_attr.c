@@ -169,7 +169,7 @@ static int read_xattr(const struct vnode *vnode,
                       void *ret_value,
                       size_t size)
 {
-    for (const struct xattr *x = vnode->xattrs; x != NULL; x = x->next) {
+    for (const struct xattr *x = vnode->xattrs; x != nullptr; x = x->next) {
         if (strcmp(x->name, name) == 0) {
             if (size > 0) {
                 memcpy(ret_value, x->value, MIN(size, x->size));
@@ -248,10 +248,10 @@ char *sim_realpath(const char *path, char *ret_real)
 
     if (call_result("realpath", path,
                     descriptor_find(AT_FDCWD, path, 0, &vnode)) != 0) {
-        return NULL;
+        return nullptr;
     }
     real = vnode_path(vnode);
-    if (ret_real == NULL) {
+    if (ret_real == nullptr) {
         return real;
     }
     (void)snprintf(ret_real, PATH_MAX, "%s", real);
@@ -261,9 +261,9 @@ char *sim_realpath(const char *path, char *ret_real)
 
 char *sim_getcwd(char *ret_path, size_t size)
 {
-    assert(ret_path == NULL || size >= sizeof "/");
-    return ret_path != NULL ? memcpy(ret_path, "/", sizeof "/")
-                            : sim_format("/");
+    assert(ret_path == nullptr || size >= sizeof "/");
+    return ret_path != nullptr ? memcpy(ret_path, "/", sizeof "/")
+                               : sim_format("/");
 }
 
 /* -------------------------------------------------------------- filesystems */

@@ -74,7 +74,7 @@ static void insert(struct range_lock **link,
 
 static void set_range(struct vnode *file, const struct range_lock *wanted)
 {
-    for (struct range_lock **link = &file->locks; *link != NULL;) {
+    for (struct range_lock **link = &file->locks; *link != nullptr;) {
         struct range_lock *old = *link;
 
         if (old->owner == wanted->owner && overlap(old, wanted)) {
@@ -92,20 +92,20 @@ static void set_range(struct vnode *file, const struct range_lock *wanted)
 void range_locks_release(struct vnode *file, const struct process *process)
 {
     set_range(file,
-              &(struct range_lock){ process, F_UNLCK, 0, INT64_MAX, NULL });
+              &(struct range_lock){ process, F_UNLCK, 0, INT64_MAX, nullptr });
 }
 
 static const struct range_lock *find_conflict(const struct vnode *file,
                                               const struct range_lock *wanted)
 {
-    for (const struct range_lock *l = file->locks; l != NULL; l = l->next) {
+    for (const struct range_lock *l = file->locks; l != nullptr; l = l->next) {
         if (l->owner != wanted->owner && overlap(l, wanted) &&
             wanted->type != F_UNLCK &&
             (l->type == F_WRLCK || wanted->type == F_WRLCK)) {
             return l;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static int lock_range(struct vnode *file, int command, struct flock *request)
@@ -121,8 +121,9 @@ static int lock_range(struct vnode *file, int command, struct flock *request)
 
     assert(request->l_whence == SEEK_SET);
     if (command == F_GETLK) {
-        request->l_type = (short)(conflict != NULL ? conflict->type : F_UNLCK);
-    } else if (conflict == NULL) {
+        request->l_type =
+            (short)(conflict != nullptr ? conflict->type : F_UNLCK);
+    } else if (conflict == nullptr) {
         set_range(file, &wanted);
     } else {
         return -EAGAIN;

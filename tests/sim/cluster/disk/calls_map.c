@@ -31,7 +31,7 @@ void *sim_mmap64(void *hint,
 {
     struct mapping *mapping = sim_alloc(sizeof *mapping);
 
-    assert(hint == NULL);
+    assert(hint == nullptr);
     mapping->size = size;
     mapping->offset = offset;
     LIST_INSERT_HEAD(&descriptors()->mappings, mapping, link);
@@ -39,7 +39,7 @@ void *sim_mmap64(void *hint,
         /* All simulated processes have one address space. A shared mapping
          * would let a branch of the run change the run itself. */
         mapping->address =
-            mmap(NULL, size, protection, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+            mmap(nullptr, size, protection, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
         assert(mapping->address != MAP_FAILED);
     } else {
         struct vnode *file = descriptor_get(fd)->vnode;
@@ -68,7 +68,7 @@ static struct mapping *find(const void *address, size_t size)
 
 static void release(struct mapping *mapping)
 {
-    if (mapping->description != NULL) {
+    if (mapping->description != nullptr) {
         description_release(mapping->description);
     } else {
         (void)munmap(mapping->address, mapping->size);
@@ -80,7 +80,7 @@ void mappings_release(struct process_files *files)
 {
     struct mapping *next;
 
-    for (struct mapping *m = LIST_FIRST(&files->mappings); m != NULL;
+    for (struct mapping *m = LIST_FIRST(&files->mappings); m != nullptr;
          m = next) {
         next = LIST_NEXT(m, link);
         release(m);
@@ -101,7 +101,7 @@ void *sim_mremap(void *address, size_t size, size_t new_size, int flags, ...)
     struct mapping *mapping = find(address, size);
 
     (void)flags;
-    assert(mapping->description != NULL);
+    assert(mapping->description != nullptr);
     mapping->size = new_size;
     return address;
 }

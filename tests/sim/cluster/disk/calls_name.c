@@ -48,7 +48,7 @@ static int check_new(const struct place *place, mode_t mode)
 {
     const struct disk *disk = place->dir->volume->disk;
 
-    if (place->vnode != NULL) {
+    if (place->vnode != nullptr) {
         return -EEXIST;
     }
     if (place->dir->n_links == 0) {
@@ -97,7 +97,7 @@ static int open_vnode(struct vnode *vnode, int flags)
     if (rc != 0) {
         return rc;
     }
-    if (vnode->generate != NULL) {
+    if (vnode->generate != nullptr) {
         char *text = vnode->generate(vnode->context);
 
         vnode = vnode_new(vnode->volume, vnode->mode);
@@ -115,12 +115,12 @@ static void prefer_name(struct vnode *vnode, const char *path)
 {
     const char *name = strrchr(path, '/');
     const struct entry *entry =
-        name != NULL && S_ISREG(vnode->mode) && vnode->n_links > 1
+        name != nullptr && S_ISREG(vnode->mode) && vnode->n_links > 1
             ? vnode_entry(vnode->parent, name + 1)
-            : NULL;
+            : nullptr;
 
-    if (entry != NULL && entry->vnode == vnode &&
-        strstr(name, ".new") == NULL) {
+    if (entry != nullptr && entry->vnode == vnode &&
+        strstr(name, ".new") == nullptr) {
         free(vnode->name);
         vnode->name = sim_format("%s", entry->name);
     }
@@ -137,7 +137,7 @@ static int open_path(int dir, const char *path, int flags, va_list args)
         rc = descriptor_find(dir, path, at_flags, &place.vnode);
     } else {
         rc = begin_change(dir, path, at_flags, &place);
-        if (rc == 0 && (place.vnode == NULL || (flags & O_EXCL) != 0)) {
+        if (rc == 0 && (place.vnode == nullptr || (flags & O_EXCL) != 0)) {
             rc = create(&place, S_IFREG | va_arg(args, mode_t));
         }
     }
@@ -192,7 +192,7 @@ char *sim_mkdtemp(char *pattern)
 
     (void)snprintf(pattern + strlen(pattern) - strlen("XXXXXX"),
                    sizeof "XXXXXX", "%06u", ++n % 1000000);
-    return sim_mkdir(pattern, 0700) == 0 ? pattern : NULL;
+    return sim_mkdir(pattern, 0700) == 0 ? pattern : nullptr;
 }
 
 int sim_symlinkat(const char *target, int dir, const char *path)
@@ -228,7 +228,7 @@ static int find_source(int dir,
     if (ret_from->dir->volume != to->dir->volume) {
         return -EXDEV;
     }
-    return ret_from->vnode != NULL ? 0 : -ENOENT;
+    return ret_from->vnode != nullptr ? 0 : -ENOENT;
 }
 
 int sim_linkat(int from_dir,
@@ -267,7 +267,7 @@ static int check_removal(const struct place *place, bool is_dir)
 {
     int rc = io_check_writable(place->dir->volume);
 
-    if (rc != 0 || place->vnode == NULL) {
+    if (rc != 0 || place->vnode == nullptr) {
         return rc != 0 ? rc : -ENOENT;
     }
     if (S_ISDIR(place->vnode->mode) != is_dir) {
@@ -276,7 +276,7 @@ static int check_removal(const struct place *place, bool is_dir)
     if (place->vnode->volume != place->dir->volume) {
         return -EBUSY;
     }
-    return place->vnode->entries == NULL ? 0 : -ENOTEMPTY;
+    return place->vnode->entries == nullptr ? 0 : -ENOTEMPTY;
 }
 
 int sim_unlinkat(int dir, const char *path, int flags)
@@ -288,7 +288,7 @@ int sim_unlinkat(int dir, const char *path, int flags)
         rc = check_removal(&place, flags == AT_REMOVEDIR);
     }
     if (rc == 0) {
-        journal_link(&place, NULL);
+        journal_link(&place, nullptr);
     }
     return call_result("remove", path, rc);
 }
@@ -313,8 +313,8 @@ static int move(const struct place *from, const struct place *to)
     if (from->vnode->volume != from->dir->volume) {
         return -EBUSY;
     }
-    rc = to->vnode != NULL ? check_removal(to, S_ISDIR(from->vnode->mode))
-                           : io_check_writable(to->dir->volume);
+    rc = to->vnode != nullptr ? check_removal(to, S_ISDIR(from->vnode->mode))
+                              : io_check_writable(to->dir->volume);
     if (rc == 0) {
         durable_before_rename(from, to);
         journal_rename(from, to);

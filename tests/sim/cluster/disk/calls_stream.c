@@ -93,11 +93,12 @@ FILE *sim_fdopen(int fd, const char *mode)
 FILE *sim_fopen64(const char *path, const char *mode)
 {
     int flags = *mode == 'r' ? O_RDONLY : O_WRONLY | O_CREAT | O_TRUNC;
-    int fd = sim_openat64(
-        AT_FDCWD, path, flags | (strchr(mode, 'x') != NULL ? O_EXCL : 0), 0666);
+    int fd =
+        sim_openat64(AT_FDCWD, path,
+                     flags | (strchr(mode, 'x') != nullptr ? O_EXCL : 0), 0666);
 
-    assert(strpbrk(mode, "a+") == NULL);
-    return fd >= 0 ? sim_fdopen(fd, mode) : NULL;
+    assert(strpbrk(mode, "a+") == nullptr);
+    return fd >= 0 ? sim_fdopen(fd, mode) : nullptr;
 }
 
 __attribute__((format(printf, 2, 3))) int sim_dprintf(int fd,
@@ -152,14 +153,14 @@ DIR *sim_fdopendir(int fd)
     size_t n = 2;
 
     assert(S_ISDIR(dir->mode));
-    for (const struct entry *e = dir->entries; e != NULL; e = e->next) {
+    for (const struct entry *e = dir->entries; e != nullptr; e = e->next) {
         n++;
     }
     listing = sim_alloc(sizeof *listing + n * sizeof *listing->entries);
     listing->fd = fd;
     add_entry(listing, ".", dir);
     add_entry(listing, "..", dir->parent);
-    for (const struct entry *e = dir->entries; e != NULL; e = e->next) {
+    for (const struct entry *e = dir->entries; e != nullptr; e = e->next) {
         add_entry(listing, e->name, e->vnode);
     }
     return (DIR *)listing;
@@ -169,7 +170,7 @@ static DIR *open_listing(int dir, const char *path)
 {
     int fd = sim_openat64(dir, path, O_RDONLY | O_DIRECTORY);
 
-    return fd >= 0 ? sim_fdopendir(fd) : NULL;
+    return fd >= 0 ? sim_fdopendir(fd) : nullptr;
 }
 
 DIR *sim_opendir(const char *path)
@@ -181,7 +182,7 @@ struct dirent64 *sim_readdir64(DIR *dir)
 {
     struct listing *listing = (struct listing *)dir;
 
-    return listing->n_left > 0 ? &listing->entries[--listing->n_left] : NULL;
+    return listing->n_left > 0 ? &listing->entries[--listing->n_left] : nullptr;
 }
 
 int sim_dirfd(DIR *dir)
@@ -215,19 +216,19 @@ int sim_scandirat64(int dir,
     struct listing *listing = (struct listing *)open_listing(dir, path);
     int n = 0;
 
-    if (listing == NULL) {
+    if (listing == nullptr) {
         return -1;
     }
     *ret_entries = sim_alloc(listing->n_left * sizeof(void *));
     for (size_t i = 0; i < listing->n_left; i++) {
         const struct dirent64 *entry = &listing->entries[i];
 
-        if (filter == NULL || filter(entry) != 0) {
+        if (filter == nullptr || filter(entry) != 0) {
             (*ret_entries)[n++] =
                 memcpy(sim_alloc(sizeof *entry), entry, sizeof *entry);
         }
     }
-    if (compare != NULL) {
+    if (compare != nullptr) {
         qsort_r(*ret_entries, n, sizeof(void *), compare_entries, &compare);
     }
     (void)sim_closedir((DIR *)listing);

@@ -38,8 +38,8 @@ static bool can_damage(const struct vnode *file, uint64_t offset)
 {
     const struct page *page = pages_at(file, offset);
 
-    return offset < file->stored_size && page->stored != NULL &&
-           page->newer == NULL && !page->is_bad;
+    return offset < file->stored_size && page->stored != nullptr &&
+           page->newer == nullptr && !page->is_bad;
 }
 
 /* The bits of a byte that are wrong. To flip one again would repair it. */
@@ -47,7 +47,7 @@ static uint8_t find_flipped(const struct vnode *file, uint64_t offset)
 {
     uint8_t bits = 0;
 
-    for (const struct damage *d = file->volume->disk->damages; d != NULL;
+    for (const struct damage *d = file->volume->disk->damages; d != nullptr;
          d = d->next) {
         bits |= d->vnode == file && d->type == DAMAGE_ROT && d->offset == offset
                     ? d->bit
@@ -129,7 +129,7 @@ static struct vnode *choose_file(const struct disk *disk,
                                  unsigned kind,
                                  struct rng *rng)
 {
-    struct vnode *chosen = NULL;
+    struct vnode *chosen = nullptr;
     struct vnode *file;
     uint64_t total = 0;
 
@@ -162,14 +162,14 @@ struct damage *disk_damage(struct disk *disk,
     while ((kinds & FILE_ANY) != 0) {
         unsigned kind =
             kinds & lots[rng_below(rng, sizeof lots / sizeof *lots)];
-        struct vnode *file = kind != 0 ? choose_file(disk, kind, rng) : NULL;
+        struct vnode *file = kind != 0 ? choose_file(disk, kind, rng) : nullptr;
 
-        if (file != NULL) {
+        if (file != nullptr) {
             return inflict(file, type, choose_offset(file, rng));
         }
         kinds &= ~kind;
     }
-    return NULL;
+    return nullptr;
 }
 
 struct damage *disk_damage_at(struct machine *machine,
@@ -180,9 +180,9 @@ struct damage *disk_damage_at(struct machine *machine,
     struct place place;
 
     return vnode_resolve(files_root(machine), path, true, &place) == 0 &&
-                   place.vnode != NULL && can_damage(place.vnode, offset)
+                   place.vnode != nullptr && can_damage(place.vnode, offset)
                ? inflict(place.vnode, type, offset)
-               : NULL;
+               : nullptr;
 }
 
 /* ----------------------------------------------------------------- its fate */
@@ -196,7 +196,7 @@ void damage_undo(struct damage *damage)
 {
     struct vnode *file = damage->vnode;
 
-    if (file == NULL) {
+    if (file == nullptr) {
         return;
     }
     if (damage->type == DAMAGE_ROT) {
@@ -206,13 +206,13 @@ void damage_undo(struct damage *damage)
     }
     file->n_damages--;
     file->version = ++file->volume->disk->version;
-    damage->vnode = NULL;
+    damage->vnode = nullptr;
     damage->gone_ns = now_ns();
 }
 
 void disk_undo_unread_damage(struct disk *disk)
 {
-    for (struct damage *d = disk->damages; d != NULL; d = d->next) {
+    for (struct damage *d = disk->damages; d != nullptr; d = d->next) {
         if (d->read_ns == NEVER) {
             damage_undo(d);
         }
@@ -221,7 +221,7 @@ void disk_undo_unread_damage(struct disk *disk)
 
 static struct damage *candidates(const struct vnode *file)
 {
-    return file->n_damages > 0 ? file->volume->disk->damages : NULL;
+    return file->n_damages > 0 ? file->volume->disk->damages : nullptr;
 }
 
 static uint64_t end_of(const struct damage *damage)
@@ -231,7 +231,7 @@ static uint64_t end_of(const struct damage *damage)
 
 void damage_note_read(const struct vnode *file, uint64_t from, uint64_t end)
 {
-    for (struct damage *d = candidates(file); d != NULL; d = d->next) {
+    for (struct damage *d = candidates(file); d != nullptr; d = d->next) {
         if (d->vnode == file && d->read_ns == NEVER && from < end_of(d) &&
             d->offset < end) {
             d->read_ns = now_ns();
@@ -243,7 +243,7 @@ void damage_note_read(const struct vnode *file, uint64_t from, uint64_t end)
 /* The damage is undone, so that a power cut cannot bring it back. */
 void damage_note_write(const struct vnode *file, uint64_t from, uint64_t end)
 {
-    for (struct damage *d = candidates(file); d != NULL; d = d->next) {
+    for (struct damage *d = candidates(file); d != nullptr; d = d->next) {
         if (d->vnode == file && from <= d->offset && end_of(d) <= end) {
             damage_undo(d);
         }
@@ -255,7 +255,7 @@ void damage_note_write(const struct vnode *file, uint64_t from, uint64_t end)
 static bool may_have_damage(struct machine *machine, unsigned kinds)
 {
     for (const struct disk *disk = files_root(machine)->volume->disk;
-         disk != NULL; disk = disk->next) {
+         disk != nullptr; disk = disk->next) {
         if ((disk->harmed_kinds & kinds) != 0) {
             return true;
         }
@@ -283,7 +283,7 @@ void damage_check_log(const char *line, size_t size)
     for (size_t i = 0; i < sizeof reports / sizeof *reports; i++) {
         const char *words = reports[i].words;
 
-        if (memmem(line, size, words, strlen(words)) != NULL &&
+        if (memmem(line, size, words, strlen(words)) != nullptr &&
             !may_have_damage(process_self()->machine, reports[i].kinds)) {
             sim_fail("damage without a cause", "%.*s", (int)size - 1, line);
         }

@@ -34,8 +34,8 @@ static struct vnode *new_memory(void)
 {
     static struct disk *memory;
 
-    if (memory == NULL) {
-        memory = device_new(NULL, INT64_MAX, false);
+    if (memory == nullptr) {
+        memory = device_new(nullptr, INT64_MAX, false);
     }
     return vnode_new(memory->volume, S_IFREG | 0600);
 }
@@ -81,7 +81,7 @@ struct description *description_hold(const struct process *process, int fd)
 
 void description_release(struct description *description)
 {
-    if (description != NULL && --description->n_holders == 0) {
+    if (description != nullptr && --description->n_holders == 0) {
         LIST_REMOVE(description, link);
         thread_wake_all(&description->vnode->unlocked);
         vnode_account(description->vnode);
@@ -92,8 +92,8 @@ void description_release(struct description *description)
 
 static struct process_files *files_of(struct process *process)
 {
-    assert(process != NULL && process->is_alive);
-    if (process->files == NULL) {
+    assert(process != nullptr && process->is_alive);
+    if (process->files == nullptr) {
         struct place null;
         int rc = vnode_resolve(files_root(process->machine), "dev/null", true,
                                &null);
@@ -117,7 +117,7 @@ int description_give(struct description *description, struct process *process)
     struct process_files *files = files_of(process);
 
     for (int fd = 0; fd < DESCRIPTORS_MAX; fd++) {
-        if (files->open[fd] == NULL) {
+        if (files->open[fd] == nullptr) {
             files->open[fd] = description;
             description->n_holders++;
             return fd;
@@ -139,9 +139,9 @@ int descriptor_open(struct vnode *vnode, int flags)
 struct description *descriptor_get(int fd)
 {
     struct description *description =
-        fd >= 0 && fd < DESCRIPTORS_MAX ? descriptors()->open[fd] : NULL;
+        fd >= 0 && fd < DESCRIPTORS_MAX ? descriptors()->open[fd] : nullptr;
 
-    if (description == NULL) {
+    if (description == nullptr) {
         report_stack();
         sim_fail("bad descriptor", "%d is not open", fd);
     }
@@ -152,21 +152,21 @@ static void close_in(struct process *process, int fd)
 {
     struct description *description = process->files->open[fd];
 
-    if (description != NULL) {
+    if (description != nullptr) {
         range_locks_release(description->vnode, process);
         description_release(description);
-        process->files->open[fd] = NULL;
+        process->files->open[fd] = nullptr;
     }
 }
 
 void files_check_closed(const struct process *process)
 {
     for (int fd = STDERR_FILENO + 1;
-         process->files != NULL && fd < DESCRIPTORS_MAX; fd++) {
+         process->files != nullptr && fd < DESCRIPTORS_MAX; fd++) {
         const struct description *description = process->files->open[fd];
 
-        if (description != NULL &&
-            description->vnode->volume->disk->machine != NULL) {
+        if (description != nullptr &&
+            description->vnode->volume->disk->machine != nullptr) {
             sim_fail("leak of descriptors", "%s is open at the exit",
                      vnode_path(description->vnode));
         }
@@ -175,13 +175,13 @@ void files_check_closed(const struct process *process)
 
 void files_end_process(struct process *process)
 {
-    if (process->files != NULL) {
+    if (process->files != nullptr) {
         for (int fd = 0; fd < DESCRIPTORS_MAX; fd++) {
             close_in(process, fd);
         }
         mappings_release(process->files);
         free(process->files);
-        process->files = NULL;
+        process->files = nullptr;
     }
 }
 
@@ -243,8 +243,8 @@ int descriptor_resolve(int dir,
                            ? files_root(process_self()->machine)
                            : descriptor_get(dir)->vnode,
                        path, (flags & AT_SYMLINK_NOFOLLOW) == 0, ret_place);
-    volume =
-        (ret_place->vnode != NULL ? ret_place->vnode : ret_place->dir)->volume;
+    volume = (ret_place->vnode != nullptr ? ret_place->vnode : ret_place->dir)
+                 ->volume;
     return volume->disk->is_xfs && device_is_dead(volume) ? -EIO : rc;
 }
 
@@ -262,7 +262,7 @@ int descriptor_find(int dir,
         return rc;
     }
     *ret_vnode = place.vnode;
-    return place.vnode != NULL ? 0 : -ENOENT;
+    return place.vnode != nullptr ? 0 : -ENOENT;
 }
 
 int call_result(const char *call, const char *path, int rc)

@@ -107,7 +107,7 @@ int device_request(const struct volume *volume,
     }
     disk->idle_ns = MAX(idle_ns, done_ns);
     disk->busy_ns += disk->idle_ns - idle_ns;
-    (void)thread_wait(NULL, done_ns);
+    (void)thread_wait(nullptr, done_ns);
     device_wait_while_hung(volume);
     disk->n_requests[request]++;
     disk->n_bytes[request] += size;
@@ -181,7 +181,7 @@ void disk_replace(struct disk *disk)
 {
     struct vnode *above = disk->volume->root->parent;
 
-    for (struct damage *d = disk->damages; d != NULL; d = d->next) {
+    for (struct damage *d = disk->damages; d != nullptr; d = d->next) {
         damage_undo(d);
     }
     disk_drop_cache(disk);

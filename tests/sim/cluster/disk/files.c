@@ -22,7 +22,7 @@ static struct vnode *find(struct machine *machine, const char *path)
 
     return vnode_resolve(files_root(machine), path, true, &place) == 0
                ? place.vnode
-               : NULL;
+               : nullptr;
 }
 
 /* Create the file and its parents, as far as they are missing. */
@@ -42,7 +42,7 @@ static struct vnode *make(struct machine *machine,
         assert(rc == 0);
         free(parent);
     }
-    if (place.vnode == NULL) {
+    if (place.vnode == nullptr) {
         place.vnode = journal_create(&place, mode);
         journal_commit(place.dir->volume, UINT64_MAX);
     }
@@ -96,7 +96,7 @@ static void install(struct machine *machine)
 
 struct vnode *files_root(struct machine *machine)
 {
-    if (machine->files == NULL) {
+    if (machine->files == nullptr) {
         machine->files = sim_alloc(sizeof *machine->files);
         machine->files->disks = device_new(machine, ROOT_CAPACITY, false);
         install(machine);
@@ -131,7 +131,7 @@ static struct vnode *find_mount_point(struct machine *machine, const char *path)
     struct place place;
     int rc = vnode_resolve(files_root(machine), path, true, &place);
 
-    assert(rc == 0 && place.vnode != NULL);
+    assert(rc == 0 && place.vnode != nullptr);
     for (entry = place.dir->entries; strcmp(entry->name, place.name) != 0;
          entry = entry->next) {
     }
@@ -150,7 +150,7 @@ bool disk_unmount(struct disk *disk, const char *path)
         }
     }
     journal_cut_power(disk->volume);
-    point->mounted = NULL;
+    point->mounted = nullptr;
     return true;
 }
 
@@ -158,7 +158,7 @@ void disk_mount(struct disk *disk, const char *path)
 {
     struct vnode *point = find_mount_point(disk->machine, path);
 
-    assert(point->mounted == NULL);
+    assert(point->mounted == nullptr);
     point->mounted = disk;
     disk->volume->root->parent = point->parent;
 }
@@ -170,7 +170,7 @@ void files_expect_lost_log(struct machine *machine)
 
 void files_cut_power(struct machine *machine)
 {
-    for (struct disk *disk = files_root(machine)->volume->disk; disk != NULL;
+    for (struct disk *disk = files_root(machine)->volume->disk; disk != nullptr;
          disk = disk->next) {
         journal_cut_power(disk->volume);
     }
@@ -197,17 +197,18 @@ static void remove_tree(struct vnode *dir, const char *path)
     const struct entry *next;
     struct place place;
 
-    if (vnode_resolve(dir, path, false, &place) != 0 || place.vnode == NULL) {
+    if (vnode_resolve(dir, path, false, &place) != 0 ||
+        place.vnode == nullptr) {
         return;
     }
-    for (const struct entry *e = place.vnode->entries; e != NULL; e = next) {
+    for (const struct entry *e = place.vnode->entries; e != nullptr; e = next) {
         next = e->next;
         remove_tree(place.vnode, e->name);
     }
     if (place.vnode->volume == place.dir->volume &&
-        place.vnode->entries == NULL) {
+        place.vnode->entries == nullptr) {
         place.dir->volume->disk->harmed_kinds = FILE_ANY;
-        journal_link(&place, NULL);
+        journal_link(&place, nullptr);
         journal_commit(place.dir->volume, UINT64_MAX);
     }
 }
@@ -222,12 +223,12 @@ char *files_read(struct machine *machine, const char *path, size_t *ret_size)
     const struct vnode *file = find(machine, path);
     char *content;
 
-    if (file == NULL || !S_ISREG(file->mode)) {
-        return NULL;
+    if (file == nullptr || !S_ISREG(file->mode)) {
+        return nullptr;
     }
     content = sim_alloc(file->size + 1);
     pages_read(file, content, file->size, 0);
-    if (ret_size != NULL) {
+    if (ret_size != nullptr) {
         *ret_size = file->size;
     }
     return content;
@@ -240,7 +241,7 @@ void files_list(struct machine *machine,
 {
     const struct vnode *vnode = find(machine, path);
 
-    if (vnode == NULL) {
+    if (vnode == nullptr) {
         return;
     }
     if (S_ISREG(vnode->mode)) {
@@ -254,7 +255,7 @@ void files_list(struct machine *machine,
 
         visit(context, &info);
     }
-    for (const struct entry *e = vnode->entries; e != NULL; e = e->next) {
+    for (const struct entry *e = vnode->entries; e != nullptr; e = e->next) {
         char *below = sim_format("%s/%s", path, e->name);
 
         files_list(machine, below, visit, context);

@@ -31,7 +31,7 @@ static struct change *add(struct vnode *vnode, uint64_t version)
 
 static void release(struct vnode *vnode)
 {
-    if (vnode != NULL) {
+    if (vnode != nullptr) {
         vnode->n_changes--;
         vnode_account(vnode);
     }
@@ -57,7 +57,7 @@ static void set_name(const struct place *place,
 
     change->name = sim_format("%s", place->name);
     change->old = place->vnode;
-    if (change->old != NULL) {
+    if (change->old != nullptr) {
         change->old->n_changes++;
     }
     vnode_set_entry(place->dir, place->name, vnode);
@@ -65,7 +65,7 @@ static void set_name(const struct place *place,
 
 void journal_link(const struct place *place, struct vnode *vnode)
 {
-    if (vnode == NULL) {
+    if (vnode == nullptr) {
         durable_before_unlink(place->vnode);
     }
     set_name(place, vnode, ++place->dir->volume->disk->version);
@@ -75,7 +75,7 @@ struct vnode *journal_create(const struct place *place, mode_t mode)
 {
     struct vnode *vnode = vnode_new(place->dir->volume, mode);
 
-    assert(place->vnode == NULL);
+    assert(place->vnode == nullptr);
     journal_link(place, vnode);
     vnode->journaled = place->dir->journaled;
     return vnode;
@@ -84,7 +84,7 @@ struct vnode *journal_create(const struct place *place, mode_t mode)
 void journal_rename(const struct place *from, const struct place *to)
 {
     journal_link(to, from->vnode);
-    set_name(from, NULL, to->dir->journaled);
+    set_name(from, nullptr, to->dir->journaled);
 }
 
 void journal_cut(struct vnode *file, const struct cut *cut)
@@ -99,10 +99,10 @@ void journal_commit(struct volume *volume, uint64_t version)
     if (version == UINT64_MAX) {
         volume->synced = volume->disk->version;
     }
-    while (*link != NULL && (*link)->version > version) {
+    while (*link != nullptr && (*link)->version > version) {
         link = &(*link)->next;
     }
-    while (*link != NULL) {
+    while (*link != nullptr) {
         drop(link);
     }
 }
@@ -116,7 +116,7 @@ static uint64_t choose_survivor(const struct volume *volume, struct rng *rng)
     if (rng_one_in(rng, 2)) {
         return rng_one_in(rng, 2) ? 0 : UINT64_MAX;
     }
-    for (const struct change *c = volume->journal; c != NULL; c = c->next) {
+    for (const struct change *c = volume->journal; c != nullptr; c = c->next) {
         if (rng_one_in(rng, ++n)) {
             version = c->version;
         }
@@ -129,11 +129,11 @@ void journal_cut_power(struct volume *volume)
     struct vnode *file;
 
     journal_commit(volume, choose_survivor(volume, &volume->disk->rng));
-    while (volume->journal != NULL) {
+    while (volume->journal != nullptr) {
         struct change *change = volume->journal;
         char *path = vnode_path(change->vnode);
 
-        if (change->name != NULL) {
+        if (change->name != nullptr) {
             trace(TRACE_FILES, "undo the change of %s/%s", path, change->name);
             vnode_set_entry(change->vnode, change->name, change->old);
         } else {

@@ -19,7 +19,7 @@ void kept_read(const struct vnode *file,
         size_t skip = (offset + done) % SECTOR_SIZE;
 
         n = MIN(stored - done, SECTOR_SIZE - skip);
-        if (content != NULL) {
+        if (content != nullptr) {
             memmove(bytes + done, content + skip, n);
         } else {
             memset(bytes + done, 0, n);
@@ -27,7 +27,7 @@ void kept_read(const struct vnode *file,
     }
     memset(bytes + stored, 0, size - stored);
     for (const struct damage *d = file->volume->disk->damages;
-         file->n_damages > 0 && d != NULL; d = d->next) {
+         file->n_damages > 0 && d != nullptr; d = d->next) {
         if (d->vnode == file && d->type == DAMAGE_ROT && d->offset >= offset &&
             d->offset < offset + stored) {
             bytes[d->offset - offset] ^= d->bit;
@@ -42,11 +42,11 @@ bool kept_is_current(const struct vnode *file, uint64_t from, uint64_t end)
     end = MIN(end, file->size);
     for (uint64_t at = from, n; at < end; at += n) {
         const struct page *page = pages_at(file, at);
-        const uint8_t *stored = page->stored != NULL ? page->stored : zeros;
+        const uint8_t *stored = page->stored != nullptr ? page->stored : zeros;
         size_t skip = at % SECTOR_SIZE;
 
         n = MIN(end - at, SECTOR_SIZE - skip);
-        if (page->newer != NULL &&
+        if (page->newer != nullptr &&
             memcmp(page->newer + skip, stored + skip, n) != 0) {
             return false;
         }
@@ -64,7 +64,7 @@ bool kept_has_name(const struct vnode *file)
     for (; file != file->volume->root; file = file->parent) {
         const struct entry *entry = vnode_entry(file->parent, file->name);
 
-        if (entry == NULL || entry->vnode != file ||
+        if (entry == nullptr || entry->vnode != file ||
             !kept_has_version(file->parent, entry->version)) {
             return false;
         }

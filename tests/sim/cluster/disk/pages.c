@@ -26,15 +26,15 @@ static uint8_t *spare;
 
 static uint8_t *buffer_new(const uint8_t *content)
 {
-    uint8_t *buffer = spare != NULL ? spare : sim_alloc(SECTOR_SIZE);
+    uint8_t *buffer = spare != nullptr ? spare : sim_alloc(SECTOR_SIZE);
 
     memcpy(&spare, buffer, sizeof spare);
-    return memmove(buffer, content != NULL ? content : zeros, SECTOR_SIZE);
+    return memmove(buffer, content != nullptr ? content : zeros, SECTOR_SIZE);
 }
 
 static void buffer_replace(uint8_t **buffer, uint8_t *other)
 {
-    if (*buffer != NULL && *buffer != zeros) {
+    if (*buffer != nullptr && *buffer != zeros) {
         memcpy(*buffer, &spare, sizeof spare);
         spare = *buffer;
     }
@@ -43,7 +43,7 @@ static void buffer_replace(uint8_t **buffer, uint8_t *other)
 
 static uint8_t *writable(uint8_t **buffer)
 {
-    if (*buffer == NULL || *buffer == zeros) {
+    if (*buffer == nullptr || *buffer == zeros) {
         *buffer = buffer_new(zeros);
     }
     return *buffer;
@@ -62,7 +62,7 @@ const struct page *pages_at(const struct vnode *file, uint64_t offset)
 
 bool page_is_hole(const struct page *page)
 {
-    return page->stored == NULL && page->newer == NULL;
+    return page->stored == nullptr && page->newer == nullptr;
 }
 
 static size_t pages_below(const struct vnode *file, uint64_t end)
@@ -81,15 +81,15 @@ static void count(struct vnode *file, int n)
 static void store(struct page *page)
 {
     buffer_replace(&page->stored, page->newer);
-    page->newer = NULL;
+    page->newer = nullptr;
     page->dirtied = 0;
 }
 
 static void revert(struct vnode *file, struct page *page)
 {
-    if (page->newer != NULL) {
-        buffer_replace(&page->newer, NULL);
-        count(file, page->stored == NULL ? -1 : 0);
+    if (page->newer != nullptr) {
+        buffer_replace(&page->newer, nullptr);
+        count(file, page->stored == nullptr ? -1 : 0);
         file->version = ++file->volume->disk->version;
     }
     page->dirtied = 0;
@@ -103,7 +103,7 @@ static uint8_t *exchange(struct vnode *file, size_t index, uint8_t *stored)
     uint8_t *old = page->stored;
 
     revert(file, page);
-    count(file, (stored != NULL) - (old != NULL));
+    count(file, (stored != nullptr) - (old != nullptr));
     page->stored = stored;
     return old;
 }
@@ -116,7 +116,7 @@ static struct page *make_dirty(struct vnode *file, size_t index)
         size_t n = index + index / 2 + 1;
 
         page = reallocarray(file->pages, n, sizeof *page);
-        assert(page != NULL);
+        assert(page != nullptr);
         memset(page + file->n_pages, 0, (n - file->n_pages) * sizeof *page);
         file->pages = page;
         file->n_pages = n;
@@ -141,9 +141,9 @@ void pages_flip(struct vnode *file, uint64_t offset, uint8_t bit)
 {
     struct page *page = &file->pages[offset / SECTOR_SIZE];
 
-    assert(page->stored != NULL);
+    assert(page->stored != nullptr);
     writable(&page->stored)[offset % SECTOR_SIZE] ^= bit;
-    if (page->newer != NULL) {
+    if (page->newer != nullptr) {
         writable(&page->newer)[offset % SECTOR_SIZE] ^= bit;
     }
 }
@@ -155,19 +155,19 @@ void pages_read(const struct vnode *file,
                 size_t size,
                 uint64_t offset)
 {
-    if (file->memory != NULL) {
+    if (file->memory != nullptr) {
         memcpy(ret_bytes, file->memory + offset, size);
         return;
     }
     for (size_t done = 0, n; done < size; done += n) {
         const struct page *page = pages_at(file, offset + done);
         const uint8_t *content =
-            page->newer != NULL ? page->newer : page->stored;
+            page->newer != nullptr ? page->newer : page->stored;
         size_t skip = (offset + done) % SECTOR_SIZE;
 
         n = MIN(size - done, SECTOR_SIZE - skip);
         memmove((uint8_t *)ret_bytes + done,
-                content == NULL || page->is_bad ? zeros : content + skip, n);
+                content == nullptr || page->is_bad ? zeros : content + skip, n);
     }
 }
 
@@ -178,7 +178,7 @@ void pages_write(struct vnode *file,
 {
     damage_note_write(file, offset, offset + size);
     vnode_touch(file);
-    if (file->memory != NULL) {
+    if (file->memory != nullptr) {
         memcpy(file->memory + offset, bytes, size);
     }
     for (size_t done = 0, n; done < size; done += n) {
@@ -192,7 +192,7 @@ void pages_write(struct vnode *file,
                                              ? zeros
                                              : buffer_new(part));
         } else {
-            if (page->newer == NULL) {
+            if (page->newer == nullptr) {
                 page->newer = buffer_new(page->stored);
             }
             memmove(writable(&page->newer) + skip, part, n);
@@ -203,9 +203,9 @@ void pages_write(struct vnode *file,
 
 uint8_t *pages_map(struct vnode *file)
 {
-    if (file->memory == NULL) {
+    if (file->memory == nullptr) {
         uint8_t *memory =
-            mmap(NULL, MAPPED_SIZE_MAX, PROT_READ | PROT_WRITE,
+            mmap(nullptr, MAPPED_SIZE_MAX, PROT_READ | PROT_WRITE,
                  /* cppcheck-suppress invalidFunctionArg */
                  MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
 
@@ -220,9 +220,9 @@ uint8_t *pages_map(struct vnode *file)
 
 static void unmap(struct vnode *file)
 {
-    if (file->memory != NULL) {
+    if (file->memory != nullptr) {
         (void)munmap(file->memory, MAPPED_SIZE_MAX);
-        file->memory = NULL;
+        file->memory = nullptr;
     }
 }
 
@@ -241,16 +241,16 @@ static struct cut cut_out(struct vnode *file, uint64_t from, size_t end_index)
     if (kept > 0 && cut.n > 0) {
         struct page *page = &file->pages[cut.first];
 
-        if (page->stored != NULL) {
+        if (page->stored != nullptr) {
             cut.pages[0] = buffer_new(page->stored);
             memset(writable(&page->stored) + kept, 0, SECTOR_SIZE - kept);
         }
-        if (page->newer != NULL) {
+        if (page->newer != nullptr) {
             memset(writable(&page->newer) + kept, 0, SECTOR_SIZE - kept);
         }
     }
     for (size_t i = kept > 0; i < cut.n; i++) {
-        cut.pages[i] = exchange(file, cut.first + i, NULL);
+        cut.pages[i] = exchange(file, cut.first + i, nullptr);
     }
     return cut;
 }
@@ -271,7 +271,7 @@ void pages_truncate(struct vnode *file, uint64_t size)
 
         cut.is_truncation = true;
         journal_cut(file, &cut);
-        if (file->memory != NULL) {
+        if (file->memory != nullptr) {
             memset(file->memory + size, 0, file->size - size);
         }
     }
@@ -293,7 +293,7 @@ void pages_punch(struct vnode *file, uint64_t from, uint64_t end)
     uint64_t whole_from = MIN(howmany(from, SECTOR_SIZE) * SECTOR_SIZE, end);
     uint64_t whole_end = MAX(end - end % SECTOR_SIZE, whole_from);
 
-    assert(file->memory == NULL);
+    assert(file->memory == nullptr);
     zero_part(file, from, whole_from);
     zero_part(file, whole_end, end);
     if (whole_from < MIN(whole_end, file->size)) {
@@ -321,7 +321,7 @@ void pages_undo_cut(struct vnode *file, struct cut *cut)
 void pages_free_cut(struct cut *cut)
 {
     for (size_t i = 0; i < cut->n; i++) {
-        buffer_replace(&cut->pages[i], NULL);
+        buffer_replace(&cut->pages[i], nullptr);
     }
     free(cut->pages);
 }
@@ -331,7 +331,7 @@ void pages_free(struct vnode *file)
     discard_from(file, 0);
     unmap(file);
     free(file->pages);
-    file->pages = NULL;
+    file->pages = nullptr;
     file->n_pages = 0;
     file->dirty_end = 0;
 }

@@ -61,7 +61,7 @@ void vnode_touch(struct vnode *vnode)
 
     vnode->version = ++volume->disk->version;
     vnode->given_mtime_ns = 0;
-    if (machine != NULL) {
+    if (machine != nullptr) {
         vnode->changed_ns = machine_clock_ns(machine, CLOCK_REALTIME);
     }
     if (volume->writeback.place == 0) {
@@ -92,7 +92,7 @@ static struct entry **find_entry(struct vnode *dir, const char *name)
 {
     struct entry **link = &dir->entries;
 
-    while (*link != NULL && strcmp((*link)->name, name) != 0) {
+    while (*link != nullptr && strcmp((*link)->name, name) != 0) {
         link = &(*link)->next;
     }
     return link;
@@ -107,15 +107,16 @@ void vnode_set_entry(struct vnode *dir, const char *name, struct vnode *vnode)
 {
     struct entry **link = find_entry(dir, name);
     struct entry *old = *link;
-    uint64_t version = old != NULL ? old->version : dir->volume->disk->version;
+    uint64_t version =
+        old != nullptr ? old->version : dir->volume->disk->version;
 
-    if (old != NULL) {
+    if (old != nullptr) {
         *link = old->next;
         old->vnode->n_links--;
         vnode_account(old->vnode);
         free(old);
     }
-    if (vnode != NULL) {
+    if (vnode != nullptr) {
         struct entry *entry = sim_alloc(sizeof *entry + strlen(name) + 1);
 
         memcpy(entry->name, name, strlen(name) + 1);
@@ -134,20 +135,20 @@ void vnode_set_entry(struct vnode *dir, const char *name, struct vnode *vnode)
 
 struct vnode *vnode_cross(struct vnode *vnode)
 {
-    return vnode->mounted != NULL ? vnode->mounted->volume->root : vnode;
+    return vnode->mounted != nullptr ? vnode->mounted->volume->root : vnode;
 }
 
 static struct vnode *look_up(struct vnode *dir, const char *name)
 {
     const struct entry *entry = *find_entry(dir, name);
 
-    if (entry != NULL) {
+    if (entry != nullptr) {
         return vnode_cross(entry->vnode);
     }
     if (strcmp(name, "..") == 0) {
         return dir->parent;
     }
-    return strcmp(name, ".") == 0 ? dir : NULL;
+    return strcmp(name, ".") == 0 ? dir : nullptr;
 }
 
 /* Move `place` along `path`. */
@@ -162,8 +163,8 @@ static int walk(struct place *place, const char *path, bool follows, int depth)
     while (rc == 0 && *path != '\0') {
         size_t length = strcspn(path, "/");
 
-        if (place->vnode == NULL || !S_ISDIR(place->vnode->mode)) {
-            return place->vnode == NULL ? -ENOENT : -ENOTDIR;
+        if (place->vnode == nullptr || !S_ISDIR(place->vnode->mode)) {
+            return place->vnode == nullptr ? -ENOENT : -ENOTDIR;
         }
         if (length > NAME_MAX) {
             return -ENAMETOOLONG;
@@ -172,7 +173,7 @@ static int walk(struct place *place, const char *path, bool follows, int depth)
         place->dir = place->vnode;
         place->vnode = look_up(place->dir, place->name);
         path += length;
-        if (place->vnode != NULL && S_ISLNK(place->vnode->mode) &&
+        if (place->vnode != nullptr && S_ISLNK(place->vnode->mode) &&
             (follows || *path == '/')) {
             const char *target = place->vnode->target;
 
@@ -201,16 +202,16 @@ char *vnode_path(const struct vnode *vnode)
     char *above;
     char *path;
 
-    if (vnode->parent == NULL || vnode->parent == vnode) {
-        return sim_format("%s", vnode->parent == NULL ? "/memfd:" : "/");
+    if (vnode->parent == nullptr || vnode->parent == vnode) {
+        return sim_format("%s", vnode->parent == nullptr ? "/memfd:" : "/");
     }
     entry = vnode->parent->entries;
-    while (entry != NULL && vnode_cross(entry->vnode) != vnode) {
+    while (entry != nullptr && vnode_cross(entry->vnode) != vnode) {
         entry = entry->next;
     }
     above = vnode_path(vnode->parent);
     path = sim_format("%s/%s", above[1] != '\0' ? above : "",
-                      entry != NULL ? entry->name : "(deleted)");
+                      entry != nullptr ? entry->name : "(deleted)");
     free(above);
     return path;
 }

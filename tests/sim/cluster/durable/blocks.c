@@ -20,7 +20,7 @@
 {
     char *places = sim_format("%s", "");
 
-    for (struct stored_record *r = records_block(name)->copies; r != NULL;
+    for (struct stored_record *r = records_block(name)->copies; r != nullptr;
          r = r->next_copy) {
         char *longer = sim_format("%s; %s at %u is %s%s", places,
                                   vnode_path(r->segment->file), r->offset,
@@ -45,7 +45,7 @@ static struct vnode *find(const char *path)
     return vnode_resolve(files_root(process_self()->machine), path, true,
                          &place) == 0
                ? place.vnode
-               : NULL;
+               : nullptr;
 }
 
 /* A writer trusts a sync for the blocks that a restarted node still has. */
@@ -56,11 +56,11 @@ struct store *promise_open_store(const char *dir, const char *index_path)
 
     store->index = find(index_path);
     store->opened = promise_mark();
-    for (struct stored_record *r = records_unkept(store); r != NULL;
+    for (struct stored_record *r = records_unkept(store); r != nullptr;
          r = r->next_unkept) {
         r->is_erased = !record_is_readable(r) && !record_has_kept_bytes(r);
         r->acknowledged = r->type == STORED_BLOCK ? r->written : 0;
-        r->writer = NULL;
+        r->writer = nullptr;
     }
     free(segments);
     return store;
@@ -70,10 +70,10 @@ void promise_note_put(struct store *store, struct block_name name)
 {
     struct stored_record *record = records_block(name)->copies;
 
-    while (record != NULL && record->segment->store != store) {
+    while (record != nullptr && record->segment->store != store) {
         record = record->next_copy;
     }
-    if (record != NULL && record->acknowledged == 0) {
+    if (record != nullptr && record->acknowledged == 0) {
         record->acknowledged = promise_mark();
     }
 }
@@ -85,7 +85,7 @@ void promise_held(struct store *store,
 {
     bool is_at_risk = false;
 
-    for (struct stored_record *r = records_block(name)->copies; r != NULL;
+    for (struct stored_record *r = records_block(name)->copies; r != nullptr;
          r = r->next_copy) {
         if (r->segment->store == store && !r->is_erased) {
             if (record_was_kept(r)) {
@@ -103,7 +103,7 @@ void promise_held(struct store *store,
 void promise_synced(struct store *store, uint64_t mark)
 {
     report_count("durable.syncs");
-    for (const struct stored_record *r = records_unkept(store); r != NULL;
+    for (const struct stored_record *r = records_unkept(store); r != nullptr;
          r = r->next_unkept) {
         if (r->acknowledged != 0 && r->acknowledged < mark) {
             promise_held(store, r->name, "not durable: synced block");
@@ -113,7 +113,7 @@ void promise_synced(struct store *store, uint64_t mark)
 
 void promise_deleted(struct store *store)
 {
-    for (const struct stored_record *r = records_unkept(store); r != NULL;
+    for (const struct stored_record *r = records_unkept(store); r != nullptr;
          r = r->next_unkept) {
         if (r->type != STORED_BLOCK && r->writer == thread_self() &&
             record_is_readable(r)) {
@@ -129,7 +129,7 @@ void promise_deleted(struct store *store)
 /* `store` may be NULL. */
 static bool was_kept_outside(const struct store *store, struct block_name name)
 {
-    for (struct stored_record *r = records_block(name)->copies; r != NULL;
+    for (struct stored_record *r = records_block(name)->copies; r != nullptr;
          r = r->next_copy) {
         if (r->segment->store != store && record_was_kept(r)) {
             return true;
@@ -149,7 +149,7 @@ static void check_stripes(const struct stored_block *object,
         uint32_t n_left = object->width;
 
         for (name.index = 0; name.index < object->width; name.index++) {
-            if (!was_kept_outside(NULL, name) &&
+            if (!was_kept_outside(nullptr, name) &&
                 (--n_left < k || (missing >> name.index & 1) == 0)) {
                 fail(check, name, "has never been kept");
             }
@@ -194,8 +194,8 @@ static bool awaits_successor(const struct stored_record *old)
 {
     bool has_unkept = false;
 
-    for (struct stored_record *r = records_block(old->name)->copies; r != NULL;
-         r = r->next_copy) {
+    for (struct stored_record *r = records_block(old->name)->copies;
+         r != nullptr; r = r->next_copy) {
         if (r != old && r->segment->store == old->segment->store &&
             (r->written > old->written || !r->is_erased)) {
             if (record_was_kept(r)) {
@@ -231,10 +231,10 @@ void promise_superseded(const struct store *store,
 {
     const struct stored_segment *found = records_segment(store, segment);
 
-    if (found == NULL) {
+    if (found == nullptr) {
         return;
     }
-    for (struct stored_record *r = found->records; r != NULL;
+    for (struct stored_record *r = found->records; r != nullptr;
          r = r->next_in_segment) {
         if (record_overlaps(r, from, end)) {
             r->superseded = promise_mark();
@@ -256,8 +256,8 @@ static bool may_be_erased(const struct stored_record *old)
          old->superseded < old->segment->store->opened)) {
         return true;
     }
-    for (struct stored_record *r = records_block(old->name)->copies; r != NULL;
-         r = r->next_copy) {
+    for (struct stored_record *r = records_block(old->name)->copies;
+         r != nullptr; r = r->next_copy) {
         if (r != old && r->segment->store == old->segment->store &&
             record_was_kept(r)) {
             return true;
@@ -272,7 +272,7 @@ void segment_check_erasure(struct vnode *file, uint64_t from, uint64_t end)
         return; /* a scan after damage may have left blocks out of the index */
     }
     report_count("durable.erasures");
-    for (struct stored_record *r = file->segment->records; r != NULL;
+    for (struct stored_record *r = file->segment->records; r != nullptr;
          r = r->next_in_segment) {
         if (is_kept_block(r, from, end) && !may_be_erased(r)) {
             fail("not durable: erased block", r->name,
@@ -290,7 +290,7 @@ void promise_erased(const struct store *store,
 {
     const struct stored_segment *found = records_segment(store, segment);
 
-    if (found != NULL && found->file->n_errors == 0 &&
+    if (found != nullptr && found->file->n_errors == 0 &&
         !kept_is_current(found->file, from, end)) {
         sim_fail("not durable: erasure", "of the bytes %u to %u of %s", from,
                  end, vnode_path(found->file));
@@ -304,7 +304,7 @@ void segment_check_unlink(struct vnode *file)
     char *query;
 
     segment_check_erasure(file, 0, UINT64_MAX);
-    if (index == NULL || index->n_links == 0 || kept_db_was_damaged(index) ||
+    if (index == nullptr || index->n_links == 0 || kept_db_was_damaged(index) ||
         kept_db_has_failed(index)) {
         return;
     }

@@ -42,7 +42,7 @@ static struct seal kept_seal(const struct vnode *file)
     const struct vnode *seal = file_beside(file, 0, "-seal");
     uint8_t bytes[SEAL_SIZE] = { 0 };
 
-    if (seal != NULL) {
+    if (seal != nullptr) {
         kept_read(seal, bytes, sizeof bytes, 0);
     }
     return parse_seal(bytes);
@@ -53,7 +53,7 @@ static struct vnode *main_file_of(const struct vnode *part, const char *suffix)
 {
     return file_has_suffix(part, suffix) && !file_has_suffix(part, "-redo-seal")
                ? file_beside(part, strlen(suffix), "")
-               : NULL;
+               : nullptr;
 }
 
 static void require(bool is_true, const struct vnode *file, const char *problem)
@@ -144,16 +144,16 @@ void database_check_write(struct vnode *file,
 {
     struct vnode *main_file;
 
-    if ((main_file = main_file_of(file, "-wal")) != NULL) {
+    if ((main_file = main_file_of(file, "-wal")) != nullptr) {
         if (offset <= LOG_HEADER) {
             check_log_write(main_file, file, bytes, size, offset);
         }
         kept_db_note_write(main_file, offset);
-    } else if ((main_file = main_file_of(file, "-seal")) != NULL) {
+    } else if ((main_file = main_file_of(file, "-seal")) != nullptr) {
         if (offset == 0 && size >= SEAL_SIZE) {
             check_seal(main_file, parse_seal(bytes));
         }
-    } else if (size == PAGE && file_beside(file, 0, "-wal") != NULL) {
+    } else if (size == PAGE && file_beside(file, 0, "-wal") != nullptr) {
         check_checkpoint(file, bytes, (uint32_t)(offset / PAGE) + 1);
     }
 }
@@ -162,9 +162,9 @@ void database_check_truncate(struct vnode *file, uint64_t size)
 {
     struct vnode *main_file = main_file_of(file, "-wal");
 
-    if (main_file != NULL && size == 0) {
+    if (main_file != nullptr && size == 0) {
         check_end_of_log(main_file, file);
-    } else if (file_beside(file, 0, "-wal") != NULL) {
+    } else if (file_beside(file, 0, "-wal") != nullptr) {
         uint8_t n_pages[sizeof(uint32_t)];
 
         kept_read(file, n_pages, sizeof n_pages, N_PAGES_AT);
@@ -178,7 +178,7 @@ void database_check_unlink(struct vnode *file)
 {
     struct vnode *main_file = main_file_of(file, "-wal");
 
-    if (main_file != NULL) {
+    if (main_file != nullptr) {
         check_end_of_log(main_file, file);
         kept_db_of(main_file)->unlinked = file->volume->disk->version + 1;
     }
@@ -186,7 +186,7 @@ void database_check_unlink(struct vnode *file)
 
 void database_check_replacement(const struct vnode *file)
 {
-    require(file->database == NULL ||
+    require(file->database == nullptr ||
                 kept_has_version(file->parent, file->database->unlinked),
             file, "it is replaced before the removal of its log is kept");
 }

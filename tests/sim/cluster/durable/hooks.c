@@ -7,7 +7,7 @@
 
 bool file_has_suffix(const struct vnode *file, const char *suffix)
 {
-    size_t length = file->name != NULL ? strlen(file->name) : 0;
+    size_t length = file->name != nullptr ? strlen(file->name) : 0;
 
     return length > strlen(suffix) &&
            strcmp(file->name + length - strlen(suffix), suffix) == 0;
@@ -23,7 +23,7 @@ struct vnode *file_beside(const struct vnode *file,
     memcpy(mempcpy(name, file->name, strlen(file->name) - n_dropped), suffix,
            strlen(suffix) + 1);
     entry = vnode_entry(file->parent, name);
-    return entry != NULL ? entry->vnode : NULL;
+    return entry != nullptr ? entry->vnode : nullptr;
 }
 
 /* The rules bind gabion-storaged, for files that have a name. */
@@ -31,7 +31,7 @@ static bool is_checked(const struct vnode *file)
 {
     const struct process *process = process_self();
 
-    return process != NULL && process->entry != NULL &&
+    return process != nullptr && process->entry != nullptr &&
            strcmp(process->entry, "storaged_main") == 0 && file->n_links > 0;
 }
 
@@ -53,7 +53,7 @@ void durable_before_write(struct vnode *file,
 
 void durable_before_truncate(struct vnode *file, uint64_t size)
 {
-    if (file->segment != NULL) {
+    if (file->segment != nullptr) {
         records_note_erasure(file->segment, size, UINT64_MAX);
     } else if (is_checked(file) && size < file->size) {
         database_check_truncate(file, size);
@@ -62,7 +62,7 @@ void durable_before_truncate(struct vnode *file, uint64_t size)
 
 void durable_before_punch(struct vnode *file, uint64_t from, uint64_t end)
 {
-    if (file->segment != NULL) {
+    if (file->segment != nullptr) {
         segment_check_erasure(file, from, end);
         records_note_erasure(file->segment, from, end);
     }
@@ -70,7 +70,7 @@ void durable_before_punch(struct vnode *file, uint64_t from, uint64_t end)
 
 void durable_before_unlink(struct vnode *file)
 {
-    if (file->segment != NULL) {
+    if (file->segment != nullptr) {
         if (is_checked(file)) {
             segment_check_unlink(file);
         }
@@ -83,7 +83,7 @@ void durable_before_unlink(struct vnode *file)
 void durable_before_rename(const struct place *from, const struct place *to)
 {
     if (is_checked(from->vnode)) {
-        if (to->vnode != NULL) {
+        if (to->vnode != nullptr) {
             database_check_replacement(to->vnode);
         }
         names_check_rename(from, to);

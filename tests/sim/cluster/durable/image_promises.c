@@ -61,7 +61,7 @@ static struct arrival *find_arrival(const struct rpc_request *request)
             return &arrivals[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* A request has arrived when the node first reads it. */
@@ -71,9 +71,10 @@ const ProtobufCMessage *__wrap_rpc_request_message(
     const ProtobufCMessage *message = __real_rpc_request_message(request);
     struct arrival *slot;
 
-    if (message != NULL &&
+    if (message != nullptr &&
         message->descriptor == &gabion__sync_blocks_request__descriptor &&
-        find_arrival(request) == NULL && (slot = find_arrival(NULL)) != NULL) {
+        find_arrival(request) == nullptr &&
+        (slot = find_arrival(nullptr)) != nullptr) {
         *slot = (struct arrival){ request, promise_mark() };
     }
     return message;
@@ -93,11 +94,11 @@ static void report_put(const Gabion__PutBlockRequest *request,
 static void report_sync(struct arrival *arrival,
                         const Gabion__SyncBlocksReply *reply)
 {
-    if (arrival != NULL) {
+    if (arrival != nullptr) {
         if (reply->error == 0) {
             promise_synced(own_store, arrival->mark);
         }
-        arrival->request = NULL;
+        arrival->request = nullptr;
     }
 }
 
@@ -221,7 +222,7 @@ int __wrap_block_index_add_dead(struct block_index *index,
 {
     uint32_t from = place_offset(range->place);
 
-    if (own_store != NULL) {
+    if (own_store != nullptr) {
         promise_superseded(own_store, place_segment(range->place), from,
                            from + range->size);
     }
@@ -233,7 +234,7 @@ int __wrap_block_index_mark_erased(struct block_index *index,
 {
     uint32_t from = place_offset(range->place);
 
-    if (own_store != NULL) {
+    if (own_store != nullptr) {
         promise_erased(own_store, place_segment(range->place), from,
                        from + range->size);
     }
@@ -251,7 +252,7 @@ int __wrap_meta_object_flush(struct meta_db *db)
     for (size_t i = 0; i < db->tally.n; i++) {
         const Gabion__ObjectInfo *info = db->tally.changes[i].created;
 
-        if (info != NULL && db->tally.changes[i].live > 0) {
+        if (info != nullptr && db->tally.changes[i].live > 0) {
             promise_committed(name_of(info->id, 0, 0),
                               count_stripes(info->size, info->k, info->unit),
                               info->k, info->m, info->missing);
@@ -293,7 +294,7 @@ int __wrap_raft_log_write(struct raft_log *log,
                           uint32_t group,
                           const struct raft_write *write)
 {
-    if (write->snapshot != NULL) {
+    if (write->snapshot != nullptr) {
         promise_applied(own_voter, group, write->snapshot->index);
     }
     return __real_raft_log_write(log, group, write);

@@ -36,7 +36,7 @@ static void read_new_frames(struct kept_db *db)
         if (n == db->capacity) {
             db->capacity = 2 * db->capacity + 1;
             db->numbers = reallocarray(db->numbers, db->capacity, sizeof n);
-            assert(db->numbers != NULL);
+            assert(db->numbers != nullptr);
         }
         db->numbers[n] = big32(frame);
         if (big32(frame + 4) != 0) {
@@ -54,17 +54,17 @@ struct kept_db *kept_db_of(struct vnode *file)
     uint8_t header[LOG_HEADER] = { 0 };
     struct kept_db *db;
 
-    if (file->database == NULL) {
+    if (file->database == nullptr) {
         file->database = sim_alloc(sizeof *db);
         file->database->file = file;
     }
     db = file->database;
-    if (log != NULL &&
+    if (log != nullptr &&
         kept_has_version(log->parent,
                          vnode_entry(log->parent, log->name)->version)) {
         kept_read(log, header, sizeof header, 0);
     } else {
-        log = NULL;
+        log = nullptr;
     }
     if (log != db->log || little64(header + LOG_SALT_AT) != db->salt ||
         db->is_rewritten || db->n_frames == 0) {
@@ -73,10 +73,10 @@ struct kept_db *kept_db_of(struct vnode *file)
         db->n_frames = db->sums[0] = db->sums[1] = 0;
         db->n_pages = (uint32_t)(file->stored_size / PAGE);
         db->n_changes++;
-        db->is_rewritten &= log != NULL && log->dirty_end > 0;
+        db->is_rewritten &= log != nullptr && log->dirty_end > 0;
         wal_add_to_sums(db->sums, header, LOG_HEADER - sizeof db->sums);
     }
-    if (log != NULL) {
+    if (log != nullptr) {
         read_new_frames(db);
     }
     return db;
@@ -88,7 +88,8 @@ void kept_db_note_write(const struct vnode *file, uint64_t offset)
 {
     struct kept_db *db = file->database;
 
-    if (db != NULL && offset > 0 && offset + PAGE < frames_end(db->n_frames)) {
+    if (db != nullptr && offset > 0 &&
+        offset + PAGE < frames_end(db->n_frames)) {
         db->is_rewritten = true;
     }
 }
@@ -113,7 +114,7 @@ bool kept_db_was_damaged(const struct vnode *file)
     for (size_t i = 0; i < sizeof suffixes / sizeof *suffixes; i++) {
         const struct vnode *part = file_beside(file, 0, suffixes[i]);
 
-        if (part != NULL && part->was_damaged) {
+        if (part != nullptr && part->was_damaged) {
             return true;
         }
     }
@@ -125,7 +126,7 @@ bool kept_db_has_failed(const struct vnode *file)
     for (size_t i = 0; i < sizeof suffixes / sizeof *suffixes; i++) {
         const struct vnode *part = file_beside(file, 0, suffixes[i]);
 
-        if (part != NULL && part->n_errors > 0) {
+        if (part != nullptr && part->n_errors > 0) {
             return true;
         }
     }
@@ -140,7 +141,7 @@ static const struct kept_db *opened;
 static int close_file(sqlite3_file *file)
 {
     (void)file;
-    opened = NULL;
+    opened = nullptr;
     return SQLITE_OK;
 }
 
@@ -226,9 +227,9 @@ sqlite3 *kept_db_open(const struct kept_db *db)
                                .zName = "kept",
                                .xOpen = open_file,
                                .xFullPathname = copy_path };
-    sqlite3 *handle = NULL;
+    sqlite3 *handle = nullptr;
 
-    assert(opened == NULL);
+    assert(opened == nullptr);
     opened = db;
     if (sqlite3_vfs_register(&vfs, 0) != SQLITE_OK ||
         sqlite3_open_v2("kept", &handle,

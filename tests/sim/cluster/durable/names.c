@@ -30,7 +30,7 @@ static bool publishes(const struct place *from, const struct place *to)
     return S_ISDIR(from->vnode->mode)
                ? fnmatch("*@(damaged|discarded|outdated|returning)*", to->name,
                          FNM_EXTMATCH) != 0
-               : from->dir == to->dir && strstr(to->name, "damaged") == NULL;
+               : from->dir == to->dir && strstr(to->name, "damaged") == nullptr;
 }
 
 static void check_content(const struct vnode *file)
@@ -38,7 +38,7 @@ static void check_content(const struct vnode *file)
     if (!kept_is_current(file, 0, file->size)) {
         sim_fail("not durable: published file", "%s", vnode_path(file));
     }
-    for (const struct entry *e = file->entries; e != NULL; e = e->next) {
+    for (const struct entry *e = file->entries; e != nullptr; e = e->next) {
         if (file_has_suffix(e->vnode, "-shm") ||
             file_has_suffix(e->vnode, "-seal")) {
             continue; /* a database needs neither */
@@ -84,7 +84,7 @@ void names_check_kept(void)
 {
     struct renamed **link = &renames;
 
-    while (*link != NULL) {
+    while (*link != nullptr) {
         struct renamed *renamed = *link;
 
         if (is_settled(renamed)) {

@@ -52,10 +52,10 @@ struct store *records_store(const struct vnode *dir)
 {
     struct store *store = stores;
 
-    while (store != NULL && store->dir != dir) {
+    while (store != nullptr && store->dir != dir) {
         store = store->next;
     }
-    if (store == NULL) {
+    if (store == nullptr) {
         store = sim_alloc(sizeof *store);
         *store = (struct store){ .dir = dir, .next = stores };
         stores = store;
@@ -73,10 +73,10 @@ struct stored_block *records_block(struct block_name name)
     struct stored_block **link =
         &buckets[crc32c((uint8_t *)&name, sizeof name) % N_BUCKETS];
 
-    while (*link != NULL && !is_same_name((*link)->name, name)) {
+    while (*link != nullptr && !is_same_name((*link)->name, name)) {
         link = &(*link)->next;
     }
-    if (*link == NULL) {
+    if (*link == nullptr) {
         *link = sim_alloc(sizeof **link);
         (*link)->name = name;
     }
@@ -107,13 +107,13 @@ static struct payload load(const struct stored_record *record, reader *read)
     start = header_size(bytes);
     if (bytes[5] != record->type || start + little32(bytes + 40) != size ||
         !is_same_name(name_in(bytes), record->name)) {
-        return (struct payload){ NULL, 0 };
+        return (struct payload){ nullptr, 0 };
     }
     read(record->segment->file, bytes, size, record->offset);
     for (size_t at = start; at < size; at += SUMMED_SIZE) {
         if (crc32c(bytes + at, MIN(SUMMED_SIZE, size - at)) !=
             little32(bytes + FIXED_HEADER + (at - start) / SUMMED_SIZE * 4)) {
-            return (struct payload){ NULL, 0 };
+            return (struct payload){ nullptr, 0 };
         }
     }
     return (struct payload){ bytes + start, size - start };
@@ -143,8 +143,9 @@ static void keep_removal(const struct store *store, const uint8_t *entry)
     const struct stored_segment *segment =
         records_segment(store, little64(entry + 8) >> PLACE_BITS);
 
-    for (struct stored_record *r = segment != NULL ? segment->records : NULL;
-         r != NULL; r = r->next_in_segment) {
+    for (struct stored_record *r = segment != nullptr ? segment->records
+                                                      : nullptr;
+         r != nullptr; r = r->next_in_segment) {
         r->is_removed |= names_place(entry, r);
     }
 }
@@ -176,13 +177,13 @@ enum deletion record_deletion(const struct stored_record *record)
                                            record->name.serial, 0, 0 })
             ->tombstones;
 
-    while (tombstone != NULL && tombstone->store != store) {
+    while (tombstone != nullptr && tombstone->store != store) {
         tombstone = tombstone->next;
     }
-    if (tombstone != NULL || record->is_removed) {
+    if (tombstone != nullptr || record->is_removed) {
         return DELETION_KEPT;
     }
-    for (; unkept != NULL; unkept = unkept->next_unkept) {
+    for (; unkept != nullptr; unkept = unkept->next_unkept) {
         if (unkept->type != STORED_BLOCK && deletes(unkept, record)) {
             return DELETION_LOGGED;
         }
@@ -203,7 +204,7 @@ bool record_was_kept(struct stored_record *record)
         return record->was_kept;
     }
     payload = load(record, kept_read);
-    if (payload.bytes == NULL) {
+    if (payload.bytes == nullptr) {
         return false;
     }
     record->was_kept = true;
@@ -222,13 +223,13 @@ bool record_has_kept_bytes(const struct stored_record *record)
 {
     return !record->is_erased &&
            record->end <= record->segment->file->stored_size &&
-           load(record, kept_read).bytes != NULL;
+           load(record, kept_read).bytes != nullptr;
 }
 
 bool record_is_readable(const struct stored_record *record)
 {
     return !record->is_erased && record->end <= record->segment->file->size &&
-           load(record, pages_read).bytes != NULL;
+           load(record, pages_read).bytes != nullptr;
 }
 
 bool record_overlaps(const struct stored_record *record,
@@ -242,7 +243,7 @@ struct stored_record *records_unkept(struct store *store)
 {
     struct stored_record **link = &store->unkept;
 
-    while (*link != NULL) {
+    while (*link != nullptr) {
         if ((*link)->is_erased || record_was_kept(*link)) {
             *link = (*link)->next_unkept;
         } else {
@@ -259,7 +260,7 @@ struct stored_segment *records_segment(const struct store *store,
 {
     struct stored_segment *segment = store->segments;
 
-    while (segment != NULL && segment->number != number) {
+    while (segment != nullptr && segment->number != number) {
         segment = segment->next;
     }
     return segment;
@@ -267,15 +268,15 @@ struct stored_segment *records_segment(const struct store *store,
 
 static struct stored_segment *segment_of(struct vnode *file)
 {
-    if (file->segment == NULL) {
+    if (file->segment == nullptr) {
         struct store *store = records_store(file->parent);
 
         file->segment = sim_alloc(sizeof *file->segment);
-        *file->segment =
-            (struct stored_segment){ .store = store,
-                                     .file = file,
-                                     .number = strtoull(file->name, NULL, 16),
-                                     .next = store->segments };
+        *file->segment = (struct stored_segment){ .store = store,
+                                                  .file = file,
+                                                  .number = strtoull(
+                                                      file->name, nullptr, 16),
+                                                  .next = store->segments };
         store->segments = file->segment;
     }
     return file->segment;
@@ -320,7 +321,7 @@ void records_note_erasure(struct stored_segment *segment,
 {
     struct stored_record **link = &segment->records;
 
-    while (*link != NULL) {
+    while (*link != nullptr) {
         if (record_overlaps(*link, from, end)) {
             (void)record_was_kept(*link);
             (*link)->is_erased = true;

@@ -35,7 +35,7 @@ static struct vnode *find(const char *path)
     return vnode_resolve(files_root(process_self()->machine), path, false,
                          &place) == 0
                ? place.vnode
-               : NULL;
+               : nullptr;
 }
 
 struct voter *promise_open_log(const char *path)
@@ -57,11 +57,11 @@ static void read_rows(struct voter *voter, const struct kept_db *db)
         "     ifnull((SELECT idx FROM snapshot WHERE grp = r.grp), 0)),"
         " (SELECT value FROM meta WHERE key = 'redo_salt') FROM replica r";
     sqlite3 *handle = kept_db_open(db);
-    sqlite3_stmt *rows = NULL;
+    sqlite3_stmt *rows = nullptr;
 
     voter->n_changes = db->n_changes;
     voter->salt = voter->offset = 0;
-    (void)sqlite3_prepare_v2(handle, query, -1, &rows, NULL);
+    (void)sqlite3_prepare_v2(handle, query, -1, &rows, nullptr);
     while (sqlite3_step(rows) == SQLITE_ROW) {
         unsigned shard = sqlite3_column_int(rows, 0);
 
@@ -114,7 +114,7 @@ static void read_log(struct voter *voter)
     if (db->n_changes != voter->n_changes) {
         read_rows(voter, db);
     }
-    if (voter->salt != 0 && redo != NULL && kept_has_name(redo)) {
+    if (voter->salt != 0 && redo != nullptr && kept_has_name(redo)) {
         while (read_record(voter, redo)) {
         }
     }
@@ -134,7 +134,7 @@ static bool covers(const struct replica_state *kept,
 /* Whether the simulation has taken the log away under the running node. */
 static bool is_gone(const struct voter *voter)
 {
-    return voter->file == NULL || voter->file->n_links == 0;
+    return voter->file == nullptr || voter->file->n_links == 0;
 }
 
 void promise_state(struct voter *voter,
@@ -168,8 +168,8 @@ void promise_applied(const struct voter *voter, uint32_t shard, uint64_t index)
     int64_t applied = -1;
 
     (void)snprintf(name, sizeof name, "shard-%u.db", shard);
-    entry = is_gone(voter) ? NULL : vnode_entry(voter->file->parent, name);
-    if (entry == NULL || kept_db_was_damaged(entry->vnode) ||
+    entry = is_gone(voter) ? nullptr : vnode_entry(voter->file->parent, name);
+    if (entry == nullptr || kept_db_was_damaged(entry->vnode) ||
         kept_db_has_failed(entry->vnode)) {
         return; /* the replica is being removed, or may need a new copy */
     }

@@ -64,7 +64,7 @@ static void note_content(const struct calls *calls, struct exact_inode *inode)
 /* Whether flags forbid giving the name another inode, or none. */
 static bool is_fixed(const struct name *name)
 {
-    return name->inode != NULL
+    return name->inode != nullptr
                ? is_protected(name->inode) || is_protected(name->parent)
                : is_immutable(name->parent);
 }
@@ -73,7 +73,7 @@ static void count_link(const struct calls *calls,
                        const struct name *name,
                        int change)
 {
-    if (name->inode != NULL) {
+    if (name->inode != nullptr) {
         name->inode->n_links += (nlink_t)change;
         name->parent->n_links +=
             S_ISDIR(name->inode->mode) ? (nlink_t)change : 0;
@@ -137,7 +137,7 @@ static void create(const struct calls *calls, struct name *name, mode_t type)
 static void move(const struct calls *calls, struct name *from, struct name *to)
 {
     struct exact_inode *moved = from->inode;
-    bool exchanges = to->inode != NULL &&
+    bool exchanges = to->inode != nullptr &&
                      (S_ISDIR(to->inode->mode) != S_ISDIR(moved->mode) ||
                       rng_one_in(calls->rng, 3));
 
@@ -145,7 +145,7 @@ static void move(const struct calls *calls, struct name *from, struct name *to)
                 sys_rename(calls->program, from->path, to->path,
                            exchanges ? RENAME_EXCHANGE : 0),
                 is_fixed(from) || is_fixed(to))) {
-        assign(calls, from, exchanges ? to->inode : NULL);
+        assign(calls, from, exchanges ? to->inode : nullptr);
         assign(calls, to, moved);
     }
 }
@@ -164,9 +164,9 @@ static void change_name(struct calls *calls, struct name *name)
 
     if (other->inode == name->inode) {
         if (ATTEMPT(calls, remove_name(calls->program, name), is_fixed(name))) {
-            assign(calls, name, NULL);
+            assign(calls, name, nullptr);
         }
-    } else if (other->inode != NULL || S_ISDIR(name->inode->mode) ||
+    } else if (other->inode != nullptr || S_ISDIR(name->inode->mode) ||
                rng_one_in(calls->rng, 3)) {
         move(calls, name, other);
     } else if (ATTEMPT(calls, sys_link(calls->program, name->path, other->path),
@@ -234,7 +234,7 @@ static void set_times(const struct calls *calls, const struct name *name)
 
 static void touch(const struct calls *calls, const struct name *name)
 {
-    if (ATTEMPT(calls, sys_utimens(calls->program, name->path, NULL),
+    if (ATTEMPT(calls, sys_utimens(calls->program, name->path, nullptr),
                 is_immutable(name->inode))) {
         note_content(calls, name->inode);
         name->inode->atime = name->inode->mtime;
@@ -373,7 +373,7 @@ static void change(struct calls *calls)
     struct name *name = &calls->names[index];
 
     calls->began_ns = now_ns();
-    if (name->inode == NULL) {
+    if (name->inode == nullptr) {
         create(calls, name, PICK(calls->rng, types));
     } else if (is_protected(name->inode) && rng_one_in(calls->rng, 3)) {
         change_flags(calls, name);
@@ -412,17 +412,17 @@ static void run_calls(struct episode *episode)
 
     for (unsigned i = 0; i < N_DIRECTORIES; i++) {
         calls.names[i] =
-            (struct name){ episode_path(episode, "%u", i), &top, NULL };
+            (struct name){ episode_path(episode, "%u", i), &top, nullptr };
         create(&calls, &calls.names[i], S_IFDIR);
     }
     for (unsigned i = N_DIRECTORIES; i < N_NAMES; i++) {
         calls.names[i] =
             (struct name){ episode_path(episode, "%u/%u", i % N_DIRECTORIES, i),
-                           calls.names[i % N_DIRECTORIES].inode, NULL };
+                           calls.names[i % N_DIRECTORIES].inode, nullptr };
     }
     for (unsigned i = 0; i < N_ROUNDS && !episode->is_abandoned; i++) {
         run_round(&calls);
     }
 }
 
-const struct feature feature_calls = { "calls", 70, run_calls, NULL };
+const struct feature feature_calls = { "calls", 70, run_calls, nullptr };

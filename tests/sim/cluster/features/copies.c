@@ -59,7 +59,7 @@ static const struct manifest_item *find_inode(const struct manifest *manifest,
             return &manifest->items[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static bool has_line(const char *diff,
@@ -69,7 +69,7 @@ static bool has_line(const char *diff,
 {
     char *line = sim_format("%c\t%s%s%s\n", mark, manifest->top, item->path,
                             S_ISDIR(item->stat.st_mode) ? "/" : "");
-    bool has = strstr(diff, line) != NULL;
+    bool has = strstr(diff, line) != nullptr;
 
     free(line);
     return has;
@@ -87,14 +87,14 @@ static void check_side(struct episode *episode,
         const struct manifest_item *other =
             find_inode(other_side, item->stat.st_ino);
 
-        if (other != NULL && !S_ISDIR(item->stat.st_mode) &&
+        if (other != nullptr && !S_ISDIR(item->stat.st_mode) &&
             item->stat.st_nlink + other->stat.st_nlink > 2) {
             continue;
         }
         episode_claim(episode,
-                      has_line(diff, mark, side, item) == (other == NULL),
+                      has_line(diff, mark, side, item) == (other == nullptr),
                       "wrong name", "%c %s in\n%s", mark, item->path, diff);
-        if (other != NULL && mark == '+' &&
+        if (other != nullptr && mark == '+' &&
             strcmp(item->text, other->text) != 0) {
             episode_claim(episode, has_line(diff, 'M', side, item),
                           "change is missing", "%s in\n%s", item->path, diff);
@@ -194,9 +194,10 @@ static void clear_convert(struct episode *episode)
     }
 }
 
-const struct feature feature_diff = { "diff", 15, run_diff, NULL };
-const struct feature feature_restore = { "restore", 15, run_restore, NULL };
-const struct feature feature_rollback = { "rollback", 20, run_rollback, NULL };
+const struct feature feature_diff = { "diff", 15, run_diff, nullptr };
+const struct feature feature_restore = { "restore", 15, run_restore, nullptr };
+const struct feature feature_rollback = { "rollback", 20, run_rollback,
+                                          nullptr };
 const struct feature feature_backup = { "backup", 15, run_backup,
                                         clear_backup };
 const struct feature feature_convert = { "convert", 10, run_convert,

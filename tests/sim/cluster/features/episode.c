@@ -28,7 +28,7 @@ static void abandon(struct episode *episode)
 
 bool episode_has_faults(const struct episode *episode)
 {
-    return events_between(EVENT_ANY_FAULT, NULL,
+    return events_between(EVENT_ANY_FAULT, nullptr,
                           episode->began_ns - AFTERMATH_NS, now_ns());
 }
 
@@ -89,14 +89,14 @@ static bool may_fail_on(const struct episode *episode,
 
     switch (rc) {
     case SHORT_WRITE:
-        return error_may_be_hidden(&whole, NULL);
+        return error_may_be_hidden(&whole, nullptr);
     case -ENOKEY: /* policies.md: a new key needs most nodes */
         return episode->feature == &feature_policy &&
                redundancy_may_lack_nodes(episode->began_ns - AFTERMATH_NS);
     case -EAGAIN: /* failures.md, "No agreed time" */
         return mount->kind == MOUNT_GATEWAY && episode_has_faults(episode);
     default:
-        return error_is_allowed(&whole, NULL, rc) ||
+        return error_is_allowed(&whole, nullptr, rc) ||
                (rc == -ETIMEDOUT && may_time_out_anyway(episode, mount));
     }
 }
@@ -132,8 +132,8 @@ bool episode_waits(struct episode *episode, int64_t since_ns, const char *check)
     int64_t from_ns = now_ns() - AFTERMATH_NS;
 
     episode_claim(episode,
-                  from_ns < since_ns ||
-                      events_between(EVENT_ANY_FAULT, NULL, from_ns, now_ns()),
+                  from_ns < since_ns || events_between(EVENT_ANY_FAULT, nullptr,
+                                                       from_ns, now_ns()),
                   check, "since %.3f", (double)since_ns / SECOND);
     if (!episode->is_abandoned) {
         thread_sleep(MIN(2 * SECOND + (now_ns() - since_ns) / 2, 10 * SECOND));
@@ -192,7 +192,7 @@ void episode_sync(struct episode *episode)
 
 struct mount *episode_gateway(struct episode *episode)
 {
-    struct mount *chosen = NULL;
+    struct mount *chosen = nullptr;
     unsigned n = 0;
 
     for (unsigned i = 0; i < mounts_count(); i++) {
@@ -201,7 +201,7 @@ struct mount *episode_gateway(struct episode *episode)
             chosen = mounts_get(i);
         }
     }
-    episode->uses_gateways = chosen != NULL;
+    episode->uses_gateways = chosen != nullptr;
     return chosen;
 }
 
@@ -232,7 +232,7 @@ void episode_share(struct episode *episode,
                              .run = run,
                              .context = context };
 
-    (void)thread_start(NULL, thread_name(), help, &helper);
+    (void)thread_start(nullptr, thread_name(), help, &helper);
     run(episode, 0, context);
     while (!helper.has_ended) {
         (void)thread_wait(&helper.ended, NEVER);

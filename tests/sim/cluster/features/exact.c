@@ -32,7 +32,7 @@ static void check_time(struct episode *episode,
 {
     int64_t slack_ns = episode_has_faults(episode) ? RAISED_NS_MAX : 0;
 
-    if (events_between(EVENT_CLOCK, NULL, 0, now_ns())) {
+    if (events_between(EVENT_CLOCK, nullptr, 0, now_ns())) {
         return;
     }
     episode_claim(episode, time->from_ns <= ns && ns <= time->to_ns + slack_ns,
@@ -84,11 +84,11 @@ static void check_xattr(struct episode *episode,
                         int size)
 {
     char bytes[EXACT_XATTR_MAX];
-    int list_size = MUST(episode, sys_listxattr(program, path, NULL, 0));
+    int list_size = MUST(episode, sys_listxattr(program, path, nullptr, 0));
 
     EXPECT(episode, sys_listxattr(program, path, bytes, (size_t)list_size),
            size > 0 ? (int)sizeof EXACT_XATTR : 0);
-    EXPECT(episode, sys_getxattr(program, path, EXACT_XATTR, NULL, 0),
+    EXPECT(episode, sys_getxattr(program, path, EXACT_XATTR, nullptr, 0),
            size > 0 ? size : -ENODATA);
     if (size > 1) {
         EXPECT(episode,
@@ -109,7 +109,7 @@ void exact_check(struct episode *episode,
                  const char *path,
                  struct exact_inode *inode)
 {
-    if (inode == NULL) {
+    if (inode == nullptr) {
         struct stat unused;
 
         EXPECT(episode, sys_stat(program, path, &unused), -ENOENT);

@@ -125,7 +125,7 @@ void features_start(int64_t end_ns)
     if (is_running) {
         int64_t gap_ns = choose_scale("features.gap_s", 5, 15) * SECOND;
 
-        (void)thread_start(NULL, "features", run_lane,
+        (void)thread_start(nullptr, "features", run_lane,
                            lane_new("features", gap_ns, end_ns));
     }
 }
@@ -206,7 +206,7 @@ static void remove_all(struct mount *mount, const char *path)
     struct program *program = program_new(mount, 0);
     int64_t began_ns = now_ns();
 
-    for (const struct episode *episode = newest; episode != NULL;
+    for (const struct episode *episode = newest; episode != nullptr;
          episode = episode->next) {
         if (episode->feature == &feature_calls) {
             clear_flags(program, episode->path);
@@ -224,28 +224,28 @@ void features_finish(void)
     while (is_running) {
         (void)thread_wait(&ended, NEVER);
     }
-    for (struct episode *episode = newest; episode != NULL;
+    for (struct episode *episode = newest; episode != nullptr;
          episode = episode->next) {
-        if (episode->feature->clear != NULL) {
+        if (episode->feature->clear != nullptr) {
             episode->feature->clear(episode);
         }
     }
-    if (newest != NULL) {
+    if (newest != nullptr) {
         delete_snapshots();
     }
 }
 
 void features_verify(struct mount *mount)
 {
-    for (struct episode *episode = newest; episode != NULL;
+    for (struct episode *episode = newest; episode != nullptr;
          episode = episode->next) {
-        if (episode->verify != NULL) {
+        if (episode->verify != nullptr) {
             struct program *program = program_new(mount, 0);
 
             episode->verify(episode, program);
             program_free(program);
         }
-        if (episode->is_abandoned || episode->kept == NULL) {
+        if (episode->is_abandoned || episode->kept == nullptr) {
             continue;
         }
         add_users(episode, mount, mount);

@@ -39,7 +39,7 @@ static int put(struct client *client,
                size_t size,
                struct fs_info *ret_info)
 {
-    struct fs_draft *draft = NULL;
+    struct fs_draft *draft = nullptr;
     int rc = fs_draft_new(client, name.parent, &draft);
 
     rc = rc != 0 ? rc : fs_draft_write(draft, bytes, size);
@@ -62,9 +62,10 @@ static void join_parts(struct episode *episode,
     const struct fs_name upload = { name.parent, "upload" };
     struct fs_range ranges[N_PARTS];
     struct fs_info directory = { 0 };
-    struct fs_draft *draft = NULL;
+    struct fs_draft *draft = nullptr;
 
-    MUST(episode, fs_whole_mkdir(client, upload, &annotated, NULL, &directory));
+    MUST(episode,
+         fs_whole_mkdir(client, upload, &annotated, nullptr, &directory));
     for (unsigned i = 0; i < N_PARTS; i++) {
         const struct fs_name part = { directory.ino, names[i] };
         struct fs_info info = { 0 };
@@ -77,9 +78,10 @@ static void join_parts(struct episode *episode,
     MUST(episode, fs_draft_new(client, name.parent, &draft));
     MUST(episode, fs_draft_append(draft, ranges, N_PARTS));
     EXPECT(episode,
-           fs_draft_publish(draft, upload, if_absent, &annotated, NULL),
+           fs_draft_publish(draft, upload, if_absent, &annotated, nullptr),
            FS_CONDITION_FAILED);
-    MUST(episode, fs_draft_publish(draft, name, if_absent, &annotated, NULL));
+    MUST(episode,
+         fs_draft_publish(draft, name, if_absent, &annotated, nullptr));
     fs_draft_free(draft);
 
     MUST(episode, fs_whole_lookup(client, upload, &directory));
@@ -98,7 +100,7 @@ int objects_assemble(struct client *client, void *argument)
     uint8_t *found = episode_bytes(episode, size);
     struct fs_name first = { 0, "first" };
     struct fs_name whole = { 0, "whole" };
-    struct fs_reader *reader = NULL;
+    struct fs_reader *reader = nullptr;
     struct fs_info info = { 0 };
 
     MUST(episode, find_directory(client, episode->path, &first.parent));
@@ -110,8 +112,8 @@ int objects_assemble(struct client *client, void *argument)
            FS_CONDITION_FAILED);
 
     MUST(episode, fs_reader_open(client, first, FS_ANY_SPAN, &reader));
-    MUST(episode, put(client, first, if_still(&info), found, 1, NULL));
-    EXPECT(episode, fs_whole_remove(client, first, if_still(&info), NULL),
+    MUST(episode, put(client, first, if_still(&info), found, 1, nullptr));
+    EXPECT(episode, fs_whole_remove(client, first, if_still(&info), nullptr),
            FS_CONDITION_FAILED);
     for (size_t at = 0; at < size; at += part_size) {
         MUST(episode, fs_reader_read(reader, at, found + at, part_size));
@@ -145,8 +147,8 @@ static void put_prefix(struct episode *episode,
     uint8_t *bytes = episode_bytes(episode, size);
     uint8_t *found = episode_bytes(episode, size);
     struct fs_name key = { 0, "key" };
-    struct fs_reader *reader = NULL;
-    struct fs_draft *draft = NULL;
+    struct fs_reader *reader = nullptr;
+    struct fs_draft *draft = nullptr;
     struct fs_info info = { 0 };
 
     if (MUST(episode, fs_draft_new(client, bucket, &draft)) == 0) {
@@ -196,7 +198,7 @@ static void list_keys(struct episode *episode,
     fs_whole_list_ahead(client, &query, inos, n, pages);
     for (size_t i = 0; i < n; i++) {
         episode_claim(episode,
-                      pages[i].entries == NULL ||
+                      pages[i].entries == nullptr ||
                           (pages[i].n_entries == 1 &&
                            pages[i].entries[0].info.size == sizes[i]),
                       "wrong listing", "keys of prefix %s", prefixes[i].name);
@@ -251,7 +253,7 @@ static void empty_prefix(struct episode *episode,
 
     MUST(episode, fs_whole_find_directory(client, prefix, &key.parent));
     MUST(episode, fs_whole_lookup(client, key, &file));
-    MUST(episode, fs_whole_remove(client, key, always, NULL));
+    MUST(episode, fs_whole_remove(client, key, always, nullptr));
     MUST(episode, fs_whole_list(client, &query, &page));
     episode_claim(episode,
                   page.n_entries == 1 && page.entries[0].info.size == 0,
@@ -293,7 +295,7 @@ int objects_retain(struct client *client, void *argument)
     MUST(episode, fs_whole_pin(client, name.parent));
     MUST(episode, put(client, name, if_absent, record, sizeof record, &info));
     MUST(episode, fs_whole_retain(client, &info, &retain));
-    EXPECT(episode, fs_whole_remove(client, name, if_still(&info), NULL),
+    EXPECT(episode, fs_whole_remove(client, name, if_still(&info), nullptr),
            -EPERM);
 
     MUST(episode, fs_agreed_time_cached(client, &agreed_ns));
@@ -337,7 +339,7 @@ int objects_charge(struct client *client, void *argument)
     struct fs_growth growth = { .uid = episode->uid,
                                 .gid = episode->uid,
                                 .size = 1 };
-    struct quota_charge *charge = NULL;
+    struct quota_charge *charge = nullptr;
     int rc = find_directory(client, episode_path(episode, "limited"),
                             &growth.directory);
 
@@ -372,7 +374,7 @@ static int raise_counter(struct client *client,
     rc = counter->is_annotation
              ? fs_whole_annotate(client, name.parent, &change)
              : put(client, name, value > 0 ? if_still(&info) : if_absent, zeros,
-                   value + 1, NULL);
+                   value + 1, nullptr);
     counter->n_done += rc == 0;
     counter->n_tried -= rc == FS_CONDITION_FAILED;
     fs_info_clear(&info);
@@ -383,7 +385,7 @@ int objects_count(struct client *client, void *argument)
 {
     struct counter *counter = argument;
     struct fs_name name = { 0, "counter" };
-    struct fs_mutex *mutex = NULL;
+    struct fs_mutex *mutex = nullptr;
     int rc = find_directory(client, counter->episode->path, &name.parent);
 
     if (rc == 0 && counter->takes_mutex) {

@@ -34,7 +34,7 @@ static void expect_compression(struct episode *episode,
 
     MUST(episode, sys_getxattr(episode_reader(episode), path, POLICY_XATTR,
                                policy, sizeof policy - 1));
-    episode_claim(episode, (strstr(policy, "zstd") != NULL) == is_on,
+    episode_claim(episode, (strstr(policy, "zstd") != nullptr) == is_on,
                   "wrong policy", "%s has %s", path, policy);
 }
 
@@ -126,5 +126,5 @@ static void run_access(struct episode *episode)
     program_free(user);
 }
 
-const struct feature feature_policy = { "policy", 15, run_policy, NULL };
-const struct feature feature_access = { "access", 15, run_access, NULL };
+const struct feature feature_policy = { "policy", 15, run_policy, nullptr };
+const struct feature feature_access = { "access", 15, run_access, nullptr };

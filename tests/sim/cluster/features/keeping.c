@@ -29,7 +29,7 @@ static size_t count_trash(struct episode *episode)
 {
     json_t *list = json_loads(
         episode_gabion(episode, 0, "trash list %s --json", episode->path), 0,
-        NULL);
+        nullptr);
     size_t n = json_array_size(json_object_get(list, "entries"));
 
     json_decref(list);
@@ -65,7 +65,7 @@ static void run_wrong_date(struct episode *episode)
         struct event *event;
 
         thread_sleep(2 * SECOND);
-        event = event_begin(EVENT_CLOCK, NULL);
+        event = event_begin(EVENT_CLOCK, nullptr);
         trace(TRACE_STEPS, "fault: all hosts' clocks are a month ahead");
         for (unsigned i = 0; i < n_hosts; i++) {
             sim_cluster.hosts[i]->wall_error_ns += step_ns;
@@ -103,7 +103,7 @@ static void clear_trash(struct episode *episode)
  * not `name`. It then sets `name`. */
 static bool has_replaced(struct episode *episode, char name[NAME_MAX + 1])
 {
-    struct sys_entry *entries = NULL;
+    struct sys_entry *entries = nullptr;
     int n =
         MUST(episode, sys_list(episode_reader(episode),
                                episode_path(episode, ".snapshots"), &entries));

@@ -19,17 +19,17 @@ struct names {
 static void check_listing(struct episode *episode, const struct names *names)
 {
     struct mount *gateway =
-        rng_one_in(&episode->rng, 3) ? episode_gateway(episode) : NULL;
+        rng_one_in(&episode->rng, 3) ? episode_gateway(episode) : nullptr;
     const struct names before = *names;
-    struct sys_entry *entries = NULL;
-    int n = gateway != NULL
+    struct sys_entry *entries = nullptr;
+    int n = gateway != nullptr
                 ? MUST(episode, gateway_list(gateway, episode->path, &entries))
                 : MUST(episode, sys_list(episode->users[1].program,
                                          episode->path, &entries));
     long next = names->first + 1;
 
     for (int i = 0; i < n; i++) {
-        long number = strtol(entries[i].name, NULL, 10);
+        long number = strtol(entries[i].name, nullptr, 10);
         bool is_lasting = number > names->first && number < before.end;
 
         episode_claim(episode,
@@ -201,5 +201,5 @@ static void run_stream(struct episode *episode)
 }
 
 const struct feature feature_directory = { "directory", 12, run_directory,
-                                           NULL };
-const struct feature feature_stream = { "stream", 15, run_stream, NULL };
+                                           nullptr };
+const struct feature feature_stream = { "stream", 15, run_stream, nullptr };

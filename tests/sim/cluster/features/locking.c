@@ -96,4 +96,4 @@ static void run_locks(struct episode *episode)
     }
 }
 
-const struct feature feature_locks = { "locks", 25, run_locks, NULL };
+const struct feature feature_locks = { "locks", 25, run_locks, nullptr };

@@ -56,7 +56,7 @@ static uint64_t read_note(struct episode *episode,
     char names[1024];
     int size = MUST(episode, sys_listxattr(program, path, names, sizeof names));
 
-    if (size <= 0 || memmem(names, size, XATTR, sizeof XATTR) == NULL) {
+    if (size <= 0 || memmem(names, size, XATTR, sizeof XATTR) == nullptr) {
         return 0;
     }
     size =
@@ -86,7 +86,7 @@ static void add_item(struct manifest *manifest, const char *path)
 {
     manifest->items =
         reallocarray(manifest->items, manifest->n + 1, sizeof *manifest->items);
-    assert(manifest->items != NULL);
+    assert(manifest->items != nullptr);
     manifest->items[manifest->n++] =
         (struct manifest_item){ .path = path, .text = "" };
 }
@@ -102,7 +102,7 @@ const struct manifest *manifest_read(struct episode *episode,
     for (size_t i = 0; i < manifest->n && !episode->is_abandoned; i++) {
         struct manifest_item *item = &manifest->items[i];
         char *path = sim_format("%s%s", top, item->path);
-        struct sys_entry *entries = NULL;
+        struct sys_entry *entries = nullptr;
         int n;
 
         MUST(episode, sys_stat(program, path, &item->stat));
@@ -128,7 +128,7 @@ const struct manifest_item *manifest_find(const struct manifest *manifest,
             return &manifest->items[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static void expect_within(struct episode *episode,
@@ -138,7 +138,7 @@ static void expect_within(struct episode *episode,
     for (size_t i = 0; i < part->n; i++) {
         const struct manifest_item *item = &part->items[i];
         const struct manifest_item *other = manifest_find(whole, item->path);
-        const char *text = other != NULL ? other->text : "nothing";
+        const char *text = other != nullptr ? other->text : "nothing";
 
         episode_claim(episode, strcmp(item->text, text) == 0, "trees differ",
                       "%s%s has %s, but %s has %s", part->top, item->path,

@@ -16,7 +16,7 @@ static void run_objects(struct episode *episode)
     char value[4096];
     int size;
 
-    if (gateway == NULL) {
+    if (gateway == nullptr) {
         return;
     }
     MUST(episode, gateway_run(gateway, "objects_assemble", episode));
@@ -35,7 +35,7 @@ static void run_prefixes(struct episode *episode)
 {
     struct mount *gateway = episode_gateway(episode);
 
-    if (gateway != NULL) {
+    if (gateway != nullptr) {
         MUST(episode, gateway_run(gateway, "objects_spread", episode));
         episode->kept =
             manifest_read(episode, episode_reader(episode), episode->path);
@@ -65,7 +65,7 @@ static void run_counter(struct episode *episode)
 
     counter.is_annotation = rng_one_in(&episode->rng, 2);
     counter.takes_mutex = rng_one_in(&episode->rng, 2);
-    if (episode_gateway(episode) != NULL) {
+    if (episode_gateway(episode) != nullptr) {
         episode_share(episode, count, &counter);
     }
 }
@@ -80,7 +80,7 @@ static void run_retention(struct episode *episode)
     struct program *program = episode_writer(episode, 0);
     int rc = -EPERM;
 
-    if (gateway == NULL) {
+    if (gateway == nullptr) {
         return;
     }
     MUST(episode, sys_mkdir(program, locked, 0755));
@@ -103,13 +103,14 @@ static void clear_retention(struct episode *episode)
 {
     struct mount *gateway = episode_gateway(episode);
 
-    if (gateway != NULL && episode->is_abandoned) {
+    if (gateway != nullptr && episode->is_abandoned) {
         (void)gateway_run(gateway, "objects_release", episode);
     }
 }
 
-const struct feature feature_objects = { "objects", 30, run_objects, NULL };
-const struct feature feature_prefixes = { "prefixes", 40, run_prefixes, NULL };
-const struct feature feature_counter = { "counter", 25, run_counter, NULL };
+const struct feature feature_objects = { "objects", 30, run_objects, nullptr };
+const struct feature feature_prefixes = { "prefixes", 40, run_prefixes,
+                                          nullptr };
+const struct feature feature_counter = { "counter", 25, run_counter, nullptr };
 const struct feature feature_retention = { "retention", 20, run_retention,
                                            clear_retention };

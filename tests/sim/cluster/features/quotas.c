@@ -13,7 +13,7 @@ static bool has_usage(struct episode *episode, const struct manifest *tree)
 {
     json_t *du = json_loads(
         episode_gabion(episode, 0, "du %s --depth 1 --users --json", tree->top),
-        0, NULL);
+        0, nullptr);
     json_int_t size = json_integer_value(json_object_get(du, "bytes"));
     json_int_t n_files = json_integer_value(json_object_get(du, "files"));
 
@@ -118,7 +118,7 @@ static void check_full(struct episode *episode)
 
     MUST(episode,
          sys_statfs(program, episode_path(episode, "limited"), &space));
-    if (gateway != NULL) {
+    if (gateway != nullptr) {
         EXPECT(episode, gateway_run(gateway, "objects_charge", episode),
                -EDQUOT);
     }
@@ -181,5 +181,5 @@ static void clear_quota(struct episode *episode)
     (void)gabion_run(NEVER, "quota remove %s", subject_of(episode));
 }
 
-const struct feature feature_usage = { "usage", 20, run_usage, NULL };
+const struct feature feature_usage = { "usage", 20, run_usage, nullptr };
 const struct feature feature_quota = { "quota", 25, run_quota, clear_quota };

@@ -137,7 +137,7 @@ static void write_draft(struct episode *episode,
     }
     MUST(episode, sys_close(program, fd));
     if (rng_one_in(&episode->rng, 2)) {
-        MUST(episode, sys_utimens(program, path, NULL));
+        MUST(episode, sys_utimens(program, path, nullptr));
         MUST(episode, sys_chmod(program, path, 0644));
     }
     free(bytes);
@@ -253,7 +253,7 @@ static void verify_others(const struct episode *episode,
         unsigned long number = *end == '.' ? strtoul(end + 1, &end, 10) : 0;
         int rc;
 
-        if (library->is_stocked && strchr(entries[i].name, '.') == NULL) {
+        if (library->is_stocked && strchr(entries[i].name, '.') == nullptr) {
             continue;
         }
         rc = read_file(program, path, library, bytes);
@@ -319,4 +319,4 @@ static void run_replace(struct episode *episode)
     sync_all(episode, library);
 }
 
-const struct feature feature_replace = { "replace", 30, run_replace, NULL };
+const struct feature feature_replace = { "replace", 30, run_replace, nullptr };

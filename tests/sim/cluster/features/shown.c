@@ -125,4 +125,4 @@ static void run_stat(struct episode *episode)
     MUST(episode, sys_close(file.program, file.fd));
 }
 
-const struct feature feature_stat = { "stat", 20, run_stat, NULL };
+const struct feature feature_stat = { "stat", 20, run_stat, nullptr };

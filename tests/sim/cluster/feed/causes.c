@@ -18,7 +18,7 @@ static bool is_by(const struct notice *notice, const struct call *call)
 {
     return strcmp(notice->host, call->mount->name) == 0 ||
            (notice->host[0] == '\0' &&
-            events_between(EVENT_DELAY, NULL, 0, notice->seen_ns));
+            events_between(EVENT_DELAY, nullptr, 0, notice->seen_ns));
 }
 
 /* Whether the notice gives the name an inode, or takes that away. */
@@ -51,7 +51,7 @@ static bool has_cause_in(const struct cell *cell,
                          const struct notice *notice,
                          struct values values)
 {
-    for (const struct version *v = cell->newest; v->call != NULL;
+    for (const struct version *v = cell->newest; v->call != nullptr;
          v = v->older) {
         if (may_cause(v->call, notice) && values_meet(&v->values, &values)) {
             return true;
@@ -69,7 +69,7 @@ static bool has_entry_cause(const struct notice *notice,
     if (names_is_conflict(at->name)) {
         return calls_were_at_risk();
     }
-    return directory == NULL ||
+    return directory == nullptr ||
            has_cause_in(inode_entry(directory, at->name), notice, values);
 }
 
@@ -80,7 +80,7 @@ static bool has_close_cause(const struct notice *notice,
 {
     for (unsigned i = 0; i < N_ATTRIBUTES; i++) {
         for (const struct version *v = inode->attributes[i].newest;
-             v->call != NULL; v = v->older) {
+             v->call != nullptr; v = v->older) {
             if (may_precede(v->call, notice)) {
                 return true;
             }
@@ -95,7 +95,7 @@ static bool has_inode_cause(const struct notice *notice,
 {
     for (unsigned i = 0; i < N_ATTRIBUTES; i++) {
         for (const struct version *v = inode->attributes[i].newest;
-             v->call != NULL; v = v->older) {
+             v->call != nullptr; v = v->older) {
             if (may_cause(v->call, notice) &&
                 v->is_side_effect == (notice->kind != NOTICE_ATTRIB)) {
                 return true;
@@ -110,7 +110,7 @@ static bool has_cause(const struct notice *notice)
 {
     const struct inode *inode = inode_by_number(notice->ino);
     struct values given =
-        inode != NULL ? values_of(inode->tag) : VALUES_NONZERO;
+        inode != nullptr ? values_of(inode->tag) : VALUES_NONZERO;
 
     switch (notice->kind) {
     case NOTICE_CREATE:
@@ -121,9 +121,9 @@ static bool has_cause(const struct notice *notice)
         return has_entry_cause(notice, &notice->at, given) &&
                has_entry_cause(notice, &notice->from, values_of(0));
     case NOTICE_CLOSE_WRITE:
-        return inode == NULL || has_close_cause(notice, inode);
+        return inode == nullptr || has_close_cause(notice, inode);
     default:
-        return inode == NULL || has_inode_cause(notice, inode);
+        return inode == nullptr || has_inode_cause(notice, inode);
     }
 }
 
@@ -140,7 +140,7 @@ static bool follows(const struct notice *notice, const struct call *call)
     return (notice->kind == NOTICE_CLOSE_WRITE || is_by(notice, call)) &&
            notice->seen_ns > call->begin_ns &&
            (notice->made_ns >= call->begin_ns ||
-            events_between(EVENT_CLOCK, NULL, 0, notice->seen_ns));
+            events_between(EVENT_CLOCK, nullptr, 0, notice->seen_ns));
 }
 
 [[noreturn]] static void fail_call(const struct call *call,
@@ -176,7 +176,7 @@ static void expect(const struct evidence *evidence,
 static bool writes_data(const struct inode *inode, const struct call *call)
 {
     for (unsigned i = 0; i < RECORDS_MAX; i++) {
-        for (const struct version *v = inode->records[i].newest; v != NULL;
+        for (const struct version *v = inode->records[i].newest; v != nullptr;
              v = v->older) {
             if (v->call == call && v->dead_ns != 0 && !v->values.has_zero) {
                 return true;
@@ -196,7 +196,7 @@ static bool erases_data(const struct inode *inode, const struct call *call)
         if (v->call == call && v->dead_ns != 0 && !old->values.has_zero &&
             !old->is_optional && old->dead_ns != 0 &&
             old->call->safe_ns < call->begin_ns && !old->call->is_at_risk &&
-            old->older->call == NULL) {
+            old->older->call == nullptr) {
             return true;
         }
     }
@@ -214,7 +214,7 @@ static void expect_version(const struct evidence *evidence,
     /* A file without a name has no events. */
     if (!is_certain(evidence, call) ||
         (inode->is_draft &&
-         (naming == NULL || naming->safe_ns > call->begin_ns)) ||
+         (naming == nullptr || naming->safe_ns > call->begin_ns)) ||
         !(survives || call->safe_ns < inode->named_ns)) {
         return;
     }
@@ -226,7 +226,7 @@ static void expect_version(const struct evidence *evidence,
                erases_data(inode, call)) {
         expect(evidence, inode, call, NOTICE_MODIFY);
         if (survives && !version->is_optional &&
-            !events_between(EVENT_DELAY, NULL, 0, now_ns())) {
+            !events_between(EVENT_DELAY, nullptr, 0, now_ns())) {
             expect(evidence, inode, call, NOTICE_CLOSE_WRITE);
         }
     }
@@ -237,19 +237,19 @@ static void expect_entry(const struct evidence *evidence,
                          const struct inode *directory,
                          const struct entry *entry)
 {
-    for (const struct version *v = entry->cell.newest; v->call != NULL;
+    for (const struct version *v = entry->cell.newest; v->call != nullptr;
          v = v->older) {
         const struct notice *notice = TAILQ_FIRST(evidence->notices);
 
         if (v->is_optional || !is_certain(evidence, v->call)) {
             continue;
         }
-        while (notice != NULL && !(edits(notice, directory->ino, entry->name,
-                                         !v->values.has_zero) &&
-                                   follows(notice, v->call))) {
+        while (notice != nullptr && !(edits(notice, directory->ino, entry->name,
+                                            !v->values.has_zero) &&
+                                      follows(notice, v->call))) {
             notice = TAILQ_NEXT(notice, link);
         }
-        if (notice == NULL) {
+        if (notice == nullptr) {
             fail_call(v->call, "change of an entry", directory->ino);
         }
         report_count("feed.checked.entry");
@@ -261,11 +261,11 @@ static void expect_inode(const struct evidence *evidence,
 {
     for (unsigned i = 0; i < N_ATTRIBUTES; i++) {
         for (const struct version *v = inode->attributes[i].newest;
-             v->call != NULL; v = v->older) {
+             v->call != nullptr; v = v->older) {
             expect_version(evidence, inode, v);
         }
     }
-    for (const struct entry *e = inode->entries; e != NULL; e = e->next) {
+    for (const struct entry *e = inode->entries; e != nullptr; e = e->next) {
         expect_entry(evidence, inode, e);
     }
 }

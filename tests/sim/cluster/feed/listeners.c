@@ -48,7 +48,7 @@ static bool expects_gap;
 static bool may_have_lost_close(void)
 {
     bool may_have =
-        events_between(EVENT_MOUNT_DOWN | EVENT_EVICTION, NULL, 0, now_ns());
+        events_between(EVENT_MOUNT_DOWN | EVENT_EVICTION, nullptr, 0, now_ns());
 
     for (unsigned i = 0; i < mounts_count(); i++) {
         may_have = may_have || contact_may_have_expired(mounts_get(i), 0);
@@ -83,8 +83,8 @@ static void read_output(struct listener *listener)
     const char *output = listener->process->output;
     const char *end;
 
-    while (output != NULL &&
-           (end = strchr(output + listener->n_read, '\n')) != NULL) {
+    while (output != nullptr &&
+           (end = strchr(output + listener->n_read, '\n')) != nullptr) {
         const char *line = output + listener->n_read;
 
         take(listener,
@@ -97,18 +97,18 @@ static void read_output(struct listener *listener)
 /* Forget the notices after the stored cursor, which must all come again. */
 static void rewind_to_cursor(struct listener *listener)
 {
-    char *cursor = files_read(listener->machine, CURSOR_FILE, NULL);
+    char *cursor = files_read(listener->machine, CURSOR_FILE, nullptr);
     struct notice *last;
 
-    if (cursor == NULL) {
+    if (cursor == nullptr) {
         sim_fail("lost cursor", "%s has no file", listener->name);
     }
     cursor[strcspn(cursor, "\n")] = '\0';
-    while ((last = TAILQ_LAST(&listener->notices, notices)) != NULL &&
+    while ((last = TAILQ_LAST(&listener->notices, notices)) != nullptr &&
            (last->kind != NOTICE_CURSOR || strcmp(last->cursor, cursor) != 0)) {
         TAILQ_REMOVE(&listener->notices, last, link);
     }
-    if (last == NULL) {
+    if (last == nullptr) {
         sim_fail("lost cursor", "%s has not printed '%s'", listener->name,
                  cursor);
     }
@@ -131,9 +131,9 @@ static void start(struct listener *listener, const char *option)
                                  "--cluster",
                                  sim_cluster.seeds,
                                  option,
-                                 NULL };
+                                 nullptr };
 
-    if (listener->process != NULL && listener->process->status != 0) {
+    if (listener->process != nullptr && listener->process->status != 0) {
         read_output(listener);
         rewind_to_cursor(listener);
     }
@@ -171,7 +171,7 @@ static void supervise(void *context)
         }
         thread_sleep(10 * POLL_NS);
         if (!is_stopped && !listener->is_held) {
-            start(listener, NULL);
+            start(listener, nullptr);
         }
     }
 }
@@ -213,8 +213,8 @@ void listeners_prepare(void)
         listener->machine = machine_new(listener->name);
         listener->replay = replay_new(mounts_get(0), listener->root);
         run_once(listener);
-        start(listener, NULL);
-        (void)thread_start(NULL, listener->name, supervise, listener);
+        start(listener, nullptr);
+        (void)thread_start(nullptr, listener->name, supervise, listener);
     }
     ready_ns = now_ns();
 }
@@ -275,7 +275,7 @@ void listeners_disturb(void)
         { 0 },
     };
     const struct action_lane lane = { "fault.listeners", faults, SECOND, false,
-                                      NULL };
+                                      nullptr };
 
     if (n_listeners > 0) {
         actions_start(&lane);

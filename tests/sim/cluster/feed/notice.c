@@ -10,7 +10,7 @@ static char *text_of(const json_t *object, const char *key)
 {
     const char *text = json_string_value(json_object_get(object, key));
 
-    return sim_format("%s", text != NULL ? text : "");
+    return sim_format("%s", text != nullptr ? text : "");
 }
 
 static ino_t inode_of(const json_t *object, const char *key)
@@ -36,9 +36,9 @@ static int64_t time_of(const char *text)
     struct tm utc = { 0 };
     const char *ms = strptime(text, "%FT%T.", &utc);
 
-    return ms != NULL ? timegm(&utc) * SECOND - EPOCH_NS +
-                            (strtol(ms, NULL, 10) + 1) * MILLISECOND
-                      : 0;
+    return ms != nullptr ? timegm(&utc) * SECOND - EPOCH_NS +
+                               (strtol(ms, nullptr, 10) + 1) * MILLISECOND
+                         : 0;
 }
 
 struct notice *notice_parse(const char *root, const char *line)
@@ -47,7 +47,7 @@ struct notice *notice_parse(const char *root, const char *line)
         "create", "delete", "move",  "modify",      "attrib",    "close-write",
         "gap",    "cursor", "ready", "unreachable", "reachable",
     };
-    json_t *object = json_loads(line, 0, NULL);
+    json_t *object = json_loads(line, 0, nullptr);
     struct notice *notice = sim_alloc(sizeof *notice);
     const char *kind = text_of(object, "event");
 

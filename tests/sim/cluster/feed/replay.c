@@ -46,7 +46,7 @@ static struct link *find(const struct replay *replay,
 {
     struct link *link = replay->links;
 
-    while (link != NULL && !(link->is_current && is_at(&link->at, at))) {
+    while (link != nullptr && !(link->is_current && is_at(&link->at, at))) {
         link = link->older;
     }
     return link;
@@ -56,17 +56,17 @@ static ino_t look_up(const struct replay *replay, const struct notice_name *at)
 {
     const struct link *link = find(replay, at);
 
-    return link != NULL ? link->ino : 0;
+    return link != nullptr ? link->ino : 0;
 }
 
 bool replay_has_inode(const struct replay *replay, ino_t ino)
 {
     const struct link *link = replay->links;
 
-    while (link != NULL && !(link->is_current && link->ino == ino)) {
+    while (link != nullptr && !(link->is_current && link->ino == ino)) {
         link = link->older;
     }
-    return link != NULL;
+    return link != nullptr;
 }
 
 /* ---------------------------------------------------------------- scanning */
@@ -86,8 +86,8 @@ static ino_t scan(struct replay *replay,
         sim_fail("scan fails", "%s: %s", absolute, strerrorname_np(-n));
     }
     inode =
-        path_is_within(path, WORK_DIRECTORY) ? inode_get(stat.st_gid) : NULL;
-    if (inode != NULL && inode->ino == 0) {
+        path_is_within(path, WORK_DIRECTORY) ? inode_get(stat.st_gid) : nullptr;
+    if (inode != nullptr && inode->ino == 0) {
         inode->ino = stat.st_ino;
     }
     for (int i = 0; i < n; i++) {
@@ -122,10 +122,10 @@ static bool is_opaque(const struct replay *replay, const char *path)
 {
     const struct link *link = replay->opaque;
 
-    while (link != NULL && !path_is_within(path, link->at.path)) {
+    while (link != nullptr && !path_is_within(path, link->at.path)) {
         link = link->older;
     }
-    return link != NULL;
+    return link != nullptr;
 }
 
 /* Whether the first `length` bytes of `path` lead to `ino`, by current names or
@@ -139,11 +139,11 @@ static bool leads_to(const struct replay *replay,
     const char *slash = memrchr(path, '/', length);
     size_t size;
 
-    if (length == strlen(replay->root) || slash == NULL) {
+    if (length == strlen(replay->root) || slash == nullptr) {
         return ino == replay->root_ino;
     }
     size = (size_t)(path + length - slash - 1);
-    for (const struct link *l = replay->links; l != NULL; l = l->older) {
+    for (const struct link *l = replay->links; l != nullptr; l = l->older) {
         if (l->ino == ino && (l->is_current || !is_current) &&
             strlen(l->at.name) == size &&
             memcmp(l->at.name, slash + 1, size) == 0 &&
@@ -186,7 +186,7 @@ static void check_paths(const struct replay *replay,
  */
 static bool may_lag(const struct notice *notice)
 {
-    return events_between(EVENT_OUTAGE | EVENT_LISTENER, NULL,
+    return events_between(EVENT_OUTAGE | EVENT_LISTENER, nullptr,
                           notice->seen_ns - AFTERMATH_NS, notice->seen_ns);
 }
 
@@ -204,7 +204,7 @@ static void replace(struct replay *replay,
         sim_fail("event does not fit the tree", "%s is inode %lu before %s",
                  at->path, look_up(replay, at), notice->line);
     }
-    if (link != NULL) {
+    if (link != nullptr) {
         link->is_current = false;
     }
     if (new != 0) {
@@ -253,7 +253,7 @@ static void compare(const struct replay *replay,
                     const struct replay *scanned,
                     const struct link *links)
 {
-    for (const struct link *l = links; l != NULL; l = l->older) {
+    for (const struct link *l = links; l != nullptr; l = l->older) {
         if (l->is_current &&
             look_up(replay, &l->at) != look_up(scanned, &l->at) &&
             !is_opaque(replay, l->at.path) &&

@@ -40,7 +40,7 @@ struct express_wire *sim_express_wire_new(int fd,
 
     changed.has_key = network_encrypts_express();
     if (is_server) {
-        network_note_express(fd, 0, "", NULL);
+        network_note_express(fd, 0, "", nullptr);
     }
     return real_new(fd, &changed, is_server);
 }
@@ -50,7 +50,7 @@ int sim_express_wire_send(struct express_wire *wire,
                           const struct express_frame *frame)
 {
     network_note_express(express_wire_pollfd(wire).fd, (int)frame->status,
-                         frame->text != NULL ? frame->text : "",
+                         frame->text != nullptr ? frame->text : "",
                          frame->message);
     return real_send(wire, frame);
 }

@@ -362,7 +362,7 @@ int __wrap_meta_read_objects(struct meta_reader *reader,
 int __wrap_shard_job_round_advance(struct shard_job_round *round,
                                    const struct object_id *last)
 {
-    if (last == NULL && is_batch_full) {
+    if (last == nullptr && is_batch_full) {
         last = &batch_end;
     }
     is_batch_full = false;

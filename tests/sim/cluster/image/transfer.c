@@ -21,7 +21,7 @@ void sim_program_exec(const char *folder, const char *name, char *const *argv)
         family_exec(argv);
     }
     assert(strcmp(folder, "transfer") == 0);
-    while (argv[argc] != NULL) {
+    while (argv[argc] != nullptr) {
         argc++;
     }
     _exit(transfer_main(argc, (char **)(uintptr_t)argv));

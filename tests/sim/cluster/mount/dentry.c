@@ -11,7 +11,7 @@ struct dentry *dentry_find(const struct knode *parent, const char *name)
 {
     struct dentry *dentry = LIST_FIRST(&parent->children);
 
-    while (dentry != NULL && strcmp(dentry->name, name) != 0) {
+    while (dentry != nullptr && strcmp(dentry->name, name) != 0) {
         dentry = LIST_NEXT(dentry, in_parent);
     }
     return dentry;
@@ -19,11 +19,11 @@ struct dentry *dentry_find(const struct knode *parent, const char *name)
 
 static void drop(struct dentry *dentry)
 {
-    if (dentry == NULL) {
+    if (dentry == nullptr) {
         return;
     }
     LIST_REMOVE(dentry, in_parent);
-    if (dentry->knode != NULL) {
+    if (dentry->knode != nullptr) {
         LIST_REMOVE(dentry, in_knode);
     }
     knode_unref(dentry->knode);
@@ -47,13 +47,13 @@ void dentries_shrink(struct knode *directory)
 {
     struct dentry *next;
 
-    for (struct dentry *d = LIST_FIRST(&directory->children); d != NULL;
+    for (struct dentry *d = LIST_FIRST(&directory->children); d != nullptr;
          d = next) {
         next = LIST_NEXT(d, in_parent);
-        if (d->knode != NULL) {
+        if (d->knode != nullptr) {
             dentries_shrink(d->knode);
         }
-        if (d->knode == NULL || !is_used(d->knode)) {
+        if (d->knode == nullptr || !is_used(d->knode)) {
             drop(d);
         }
     }
@@ -63,8 +63,9 @@ void dentries_prune(struct knode *knode)
 {
     struct dentry *next;
 
-    for (struct dentry *d = is_used(knode) ? NULL : LIST_FIRST(&knode->names);
-         d != NULL; d = next) {
+    for (struct dentry *d = is_used(knode) ? nullptr
+                                           : LIST_FIRST(&knode->names);
+         d != nullptr; d = next) {
         next = LIST_NEXT(d, in_knode);
         drop(d);
     }
@@ -74,7 +75,7 @@ void dentry_invalidate(const struct knode *parent, const char *name)
 {
     struct dentry *dentry = dentry_find(parent, name);
 
-    if (dentry != NULL && dentry->knode != NULL) {
+    if (dentry != nullptr && dentry->knode != nullptr) {
         dentries_shrink(dentry->knode);
     }
     drop(dentry);
@@ -87,7 +88,7 @@ void dentry_set(struct knode *parent,
 {
     struct dentry *dentry = sim_alloc(sizeof *dentry + strlen(name) + 1);
 
-    if (knode != NULL && S_ISDIR(knode->attr.mode)) {
+    if (knode != nullptr && S_ISDIR(knode->attr.mode)) {
         trace(TRACE_FILES, "FUSE directory %#" PRIx64 " is %#" PRIx64 "/%s",
               knode->id, parent->id, name);
         drop(LIST_FIRST(&knode->names));
@@ -100,17 +101,17 @@ void dentry_set(struct knode *parent,
     dentry->knode = knode_ref(knode);
     dentry->until_ns = until_ns;
     LIST_INSERT_HEAD(&parent->children, dentry, in_parent);
-    if (knode != NULL) {
+    if (knode != nullptr) {
         LIST_INSERT_HEAD(&knode->names, dentry, in_knode);
     }
 }
 
 bool dentries_lead_to(const struct knode *top, const struct knode *directory)
 {
-    while (directory != NULL && directory != top) {
+    while (directory != nullptr && directory != top) {
         directory = directory->parent;
     }
-    return directory != NULL;
+    return directory != nullptr;
 }
 
 int dentry_splice(struct knode *parent,
@@ -121,7 +122,8 @@ int dentry_splice(struct knode *parent,
     if (dentries_lead_to(knode, parent)) {
         return -ELOOP;
     }
-    if (knode != NULL && knode->parent != NULL && knode->parent != parent &&
+    if (knode != nullptr && knode->parent != nullptr &&
+        knode->parent != parent &&
         (parent->kernel->is_renaming || knode->parent->n_lockers < 0)) {
         trace(TRACE_FILES, "FUSE directory %#" PRIx64 " cannot be moved",
               knode->id);

@@ -91,7 +91,7 @@ void kernel_post(struct knode *knode, uint32_t opcode, struct iovec in)
     request->header.nodeid = knode->id;
     request->in[0] = part(request + 1, in.iov_len);
     request->is_posted = true;
-    request->held = opcode != FUSE_FORGET ? knode_ref(knode) : NULL;
+    request->held = opcode != FUSE_FORGET ? knode_ref(knode) : nullptr;
     enqueue(knode->kernel, request);
 }
 
@@ -122,7 +122,7 @@ void kernel_disconnect(struct kernel *kernel)
     struct request *next;
 
     kernel->is_connected = false;
-    for (struct request *r = TAILQ_FIRST(&kernel->requests); r != NULL;
+    for (struct request *r = TAILQ_FIRST(&kernel->requests); r != nullptr;
          r = next) {
         next = TAILQ_NEXT(r, link);
         end(kernel, r, -ENOTCONN);
@@ -146,7 +146,7 @@ static struct request *find_readable(const struct kernel *kernel)
 
 bool kernel_is_readable(const struct kernel *kernel)
 {
-    return find_readable(kernel) != NULL;
+    return find_readable(kernel) != nullptr;
 }
 
 static int read_interrupt(struct request *request, void *buffer)
@@ -166,7 +166,7 @@ int kernel_read(struct kernel *kernel, void *buffer, size_t size)
 {
     struct request *request = find_readable(kernel);
 
-    if (request == NULL) {
+    if (request == nullptr) {
         return kernel->is_connected ? 0 : -ENODEV;
     }
     if (request->state == REQUEST_READ) {
@@ -196,7 +196,7 @@ static int invalidate(struct kernel *kernel,
 
     trace(TRACE_FILES, "FUSE invalidation node=%#" PRIx64 " offset=%" PRId64,
           out->ino, out->off);
-    if (knode == NULL) {
+    if (knode == nullptr) {
         return -ENOENT;
     }
     knode_invalidate(knode, STALE_ALL);
@@ -206,7 +206,7 @@ static int invalidate(struct kernel *kernel,
     knode_doom_pages(knode, (uint64_t)out->off,
                      out->len > 0 ? (uint64_t)(out->off + out->len)
                                   : UINT64_MAX);
-    while (knode != NULL && knode->n_doomed > 0) {
+    while (knode != nullptr && knode->n_doomed > 0) {
         (void)thread_wait(&kernel->unlocked, NEVER);
         knode = knode_find(kernel, out->ino);
     }
@@ -220,11 +220,11 @@ static int store(struct kernel *kernel, const struct fuse_notify_store_out *out)
 
     trace(TRACE_FILES, "FUSE store node=%#" PRIx64 " offset=%" PRIu64,
           out->nodeid, out->offset);
-    if (knode != NULL && out->offset + out->size > knode->attr.size) {
+    if (knode != nullptr && out->offset + out->size > knode->attr.size) {
         knode->attr.size = out->offset + out->size;
         knode_invalidate(knode, STALE_SIZE);
     }
-    return knode != NULL ? -EFAULT : -ENOENT;
+    return knode != nullptr ? -EFAULT : -ENOENT;
 }
 
 static int notify(struct kernel *kernel, int code, const struct iovec *body)
@@ -244,7 +244,7 @@ static int notify(struct kernel *kernel, int code, const struct iovec *body)
     for (size_t i = 0; i < body->iov_len / sizeof *ids; i++) {
         struct knode *knode = knode_find(kernel, ids[i]);
 
-        if (knode != NULL) {
+        if (knode != nullptr) {
             dentries_prune(knode);
         }
     }
@@ -257,11 +257,11 @@ static int take_reply(struct kernel *kernel, const struct iovec *parts, int n)
     struct request *request = TAILQ_FIRST(&kernel->requests);
     size_t size = 0;
 
-    while (request != NULL &&
+    while (request != nullptr &&
            request->header.unique != (header->unique & ~INTERRUPT_BIT)) {
         request = TAILQ_NEXT(request, link);
     }
-    if (request == NULL || request->state != REQUEST_READ) {
+    if (request == nullptr || request->state != REQUEST_READ) {
         return -ENOENT;
     }
     if ((header->unique & INTERRUPT_BIT) != 0) {

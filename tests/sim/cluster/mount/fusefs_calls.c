@@ -189,7 +189,7 @@ int sim_pthread_kill(pthread_t thread, int signo)
 
 int sim_pthread_setcancelstate(int state, int *ret_old)
 {
-    if (ret_old != NULL) {
+    if (ret_old != nullptr) {
         *ret_old = state;
     }
     return 0;
@@ -198,7 +198,7 @@ int sim_pthread_setcancelstate(int state, int *ret_old)
 /* NOLINTNEXTLINE(readability-non-const-parameter): the type is given */
 pid_t sim_waitpid(pid_t pid, int *ret_status, int options)
 {
-    assert(ret_status == NULL && options == 0);
+    assert(ret_status == nullptr && options == 0);
     return pid;
 }
 

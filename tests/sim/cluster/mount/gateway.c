@@ -57,7 +57,7 @@ int gateway_run(struct mount *gateway, const char *name, void *argument)
     if (gateway->is_up && gateway->process->is_alive) {
         void *symbol = process_symbol(gateway->process, name);
 
-        assert(symbol != NULL);
+        assert(symbol != nullptr);
         memcpy(&job.run, &symbol, sizeof job.run);
         job.client = gateway->life->client;
         gateway->life->n_jobs++;
@@ -141,7 +141,7 @@ int gateway_list(struct mount *gateway,
                (struct gateway_request){ .path = path, .result = ret_entries });
     if (rc < 0) {
         free(*ret_entries);
-        *ret_entries = NULL;
+        *ret_entries = nullptr;
     }
     return rc;
 }

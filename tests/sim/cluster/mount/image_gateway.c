@@ -31,14 +31,15 @@ void gateway_main(void *context)
         .whole_files_only = true,
     };
     struct errmsg msg = { "" };
-    char **seeds = NULL;
-    char *subdir = NULL;
+    char **seeds = nullptr;
+    char *subdir = nullptr;
     int rc = mount_source_parse(mounts_source(), &seeds, &config.n_seeds,
                                 &subdir, &msg);
 
     config.seeds = seeds;
     config.subdir = subdir;
-    if (rc != 0 || fs_connect(&config, NULL, &mount->life->client, &msg) != 0) {
+    if (rc != 0 ||
+        fs_connect(&config, nullptr, &mount->life->client, &msg) != 0) {
         log_error("%s", msg.text);
         _exit(1);
     }
@@ -69,7 +70,7 @@ int gateway_do_put(struct client *client, void *argument)
                                                         ? FS_IF_ABSENT
                                                         : FS_IF_ANY };
     const struct fs_properties properties = { .mode = 0644 };
-    struct fs_draft *draft = NULL;
+    struct fs_draft *draft = nullptr;
     struct fs_name name;
     int rc = gateway_resolve(client, request->path, &name);
 
@@ -78,8 +79,9 @@ int gateway_do_put(struct client *client, void *argument)
         fs_draft_expect(draft, request->size);
         rc = fs_draft_write(draft, request->data, request->size);
     }
-    rc = rc != 0 ? rc
-                 : fs_draft_publish(draft, name, condition, &properties, NULL);
+    rc = rc != 0
+             ? rc
+             : fs_draft_publish(draft, name, condition, &properties, nullptr);
     fs_draft_free(draft);
     return rc == FS_CONDITION_FAILED ? -EEXIST : rc;
 }
@@ -115,7 +117,7 @@ int gateway_do_remove(struct client *client, void *argument)
     struct fs_name name;
     int rc = gateway_resolve(client, request->path, &name);
 
-    return rc != 0 ? rc : fs_whole_remove(client, name, any, NULL);
+    return rc != 0 ? rc : fs_whole_remove(client, name, any, nullptr);
 }
 
 int gateway_do_mkdir(struct client *client, void *argument)
@@ -125,7 +127,9 @@ int gateway_do_mkdir(struct client *client, void *argument)
     struct fs_name name;
     int rc = gateway_resolve(client, request->path, &name);
 
-    return rc != 0 ? rc : fs_whole_mkdir(client, name, &properties, NULL, NULL);
+    return rc != 0
+               ? rc
+               : fs_whole_mkdir(client, name, &properties, nullptr, nullptr);
 }
 
 int gateway_do_rmdir(struct client *client, void *argument)
@@ -134,7 +138,7 @@ int gateway_do_rmdir(struct client *client, void *argument)
     struct fs_name name;
     int rc = gateway_resolve(client, request->path, &name);
 
-    return rc != 0 ? rc : fs_whole_rmdir(client, name, NULL);
+    return rc != 0 ? rc : fs_whole_rmdir(client, name, nullptr);
 }
 
 int gateway_do_stat(struct client *client, void *argument)
@@ -175,7 +179,7 @@ int gateway_do_list(struct client *client, void *argument)
         rc = fs_whole_list(client, &query, &page);
         *entries =
             reallocarray(*entries, n + page.n_entries + 1, sizeof **entries);
-        assert(*entries != NULL);
+        assert(*entries != nullptr);
         for (size_t i = 0; i < page.n_entries; i++) {
             struct sys_entry *entry = &(*entries)[n++];
 

@@ -48,7 +48,7 @@ static bool is_interrupted(void)
 int replay_main(int argc, char **argv)
 {
     char list[] = "-osoft,timeout=30s,cache_size=64M,noatime";
-    char *words[] = { argv[0], argv[1], argv[0], list, NULL };
+    char *words[] = { argv[0], argv[1], argv[0], list, nullptr };
     Gabion__SavedMount journal = GABION__SAVED_MOUNT__INIT;
     struct arena arena = { 0 };
     struct errmsg msg = { "" };
@@ -61,8 +61,8 @@ int replay_main(int argc, char **argv)
     assert(argc == 3 && rc == 0);
     config = options_client_config(&options);
     rc = real_open(REPLAY_LEDGER_FD, &config.ledger);
-    assert(rc == 0 && ledger_damage(config.ledger) == NULL);
-    ledger_set_journal_id(config.ledger, strtoull(argv[2], NULL, 10));
+    assert(rc == 0 && ledger_damage(config.ledger) == nullptr);
+    ledger_set_journal_id(config.ledger, strtoull(argv[2], nullptr, 10));
     saved = ledger_read(config.ledger, &arena);
     if (saved->n_op + saved->n_file == 0) {
         return REPLAY_EMPTY;

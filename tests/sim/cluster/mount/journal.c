@@ -16,8 +16,8 @@ struct journal_copy *journal_copy_new(const struct mount *mount)
 {
     struct journal_copy *copy;
 
-    if (mount->life->ledger == NULL) {
-        return NULL;
+    if (mount->life->ledger == nullptr) {
+        return nullptr;
     }
     copy = sim_alloc(sizeof *copy);
     copy->ledger = description_copy_memory(mount->life->ledger);
@@ -27,7 +27,7 @@ struct journal_copy *journal_copy_new(const struct mount *mount)
 
 void journal_copy_free(struct journal_copy *copy)
 {
-    if (copy != NULL) {
+    if (copy != nullptr) {
         description_release(copy->ledger);
         free(copy);
     }
@@ -38,10 +38,10 @@ bool journal_copy_replay(const struct journal_copy *copy, int64_t until_ns)
     static struct machine *machine;
     struct description *ledger = description_copy_memory(copy->ledger);
     char *id = sim_format("%" PRIu64, copy->id);
-    const char *argv[] = { "gabion-replay", mounts_source(), id, NULL };
+    const char *argv[] = { "gabion-replay", mounts_source(), id, nullptr };
     struct process *process;
 
-    machine = machine != NULL ? machine : machine_new("clone");
+    machine = machine != nullptr ? machine : machine_new("clone");
     process = process_run(machine, "replay", "replay_main", argv);
     if (description_give(ledger, process) != REPLAY_LEDGER_FD) {
         abort();

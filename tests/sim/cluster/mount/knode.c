@@ -36,7 +36,7 @@ struct page *page_find(const struct knode *knode, uint64_t index)
 
     return i < knode->n_pages && knode->pages[i]->index == index
                ? knode->pages[i]
-               : NULL;
+               : nullptr;
 }
 
 static struct page *add_page(struct knode *knode, uint64_t index)
@@ -45,7 +45,7 @@ static struct page *add_page(struct knode *knode, uint64_t index)
 
     knode->pages =
         reallocarray(knode->pages, knode->n_pages + 1, sizeof(void *));
-    assert(knode->pages != NULL);
+    assert(knode->pages != nullptr);
     memmove(knode->pages + i + 1, knode->pages + i,
             (knode->n_pages++ - i) * sizeof(void *));
     knode->pages[i] = sim_alloc(sizeof(struct page));
@@ -64,10 +64,10 @@ struct page *page_lock(struct knode *knode, uint64_t index)
 {
     struct page *page;
 
-    while ((page = page_find(knode, index)) != NULL && page->is_locked) {
+    while ((page = page_find(knode, index)) != nullptr && page->is_locked) {
         (void)thread_wait(&knode->kernel->unlocked, NEVER);
     }
-    page = page != NULL ? page : add_page(knode, index);
+    page = page != nullptr ? page : add_page(knode, index);
     page->is_locked = true;
     return page;
 }
@@ -133,7 +133,7 @@ struct knode *knode_find(const struct kernel *kernel, uint64_t id)
 {
     struct knode *knode = LIST_FIRST(&kernel->knodes[id % KNODE_BUCKETS]);
 
-    while (knode != NULL && (knode->id != id || knode->is_bad)) {
+    while (knode != nullptr && (knode->id != id || knode->is_bad)) {
         knode = LIST_NEXT(knode, link);
     }
     return knode;
@@ -141,7 +141,7 @@ struct knode *knode_find(const struct kernel *kernel, uint64_t id)
 
 struct knode *knode_ref(struct knode *knode)
 {
-    if (knode != NULL) {
+    if (knode != nullptr) {
         knode->n_refs++;
     }
     return knode;
@@ -149,7 +149,7 @@ struct knode *knode_ref(struct knode *knode)
 
 void knode_unref(struct knode *knode)
 {
-    while (knode != NULL && --knode->n_refs == 0) {
+    while (knode != nullptr && --knode->n_refs == 0) {
         const struct fuse_forget_in in = { knode->n_lookups };
         struct knode *parent = knode->parent;
 
@@ -208,12 +208,12 @@ struct knode *knode_enter(struct kernel *kernel,
                                            entry->attr_valid_nsec,
                                        .attr = entry->attr };
     struct knode *old = knode_find(kernel, entry->nodeid);
-    bool is_new = old == NULL || old->generation != entry->generation;
+    bool is_new = old == nullptr || old->generation != entry->generation;
     struct knode *knode =
         is_new ? knode_new(kernel, entry->nodeid, entry->attr.mode)
                : knode_ref(old);
 
-    if (is_new && old != NULL) {
+    if (is_new && old != nullptr) {
         old->is_bad = true;
     }
     knode->generation = entry->generation;

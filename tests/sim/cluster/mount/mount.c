@@ -134,7 +134,7 @@ struct mount *mount_new(const char *name, enum mount_kind kind)
     if (kind == MOUNT_BY_SEED) {
         choose_options(mount);
     }
-    (void)thread_start(NULL, name, supervise, mount);
+    (void)thread_start(nullptr, name, supervise, mount);
     (void)thread_wait(&mount->changed, NEVER); /* until it has a process */
     return mount;
 }
@@ -250,11 +250,11 @@ static int unmount(struct mount *mount, bool is_final)
         return -ENOTCONN;
     }
     if (life->holds_calls ||
-        (kernel != NULL ? kernel->n_users : life->n_jobs) > 0) {
+        (kernel != nullptr ? kernel->n_users : life->n_jobs) > 0) {
         return -EBUSY;
     }
     life->holds_calls = true;
-    if (kernel != NULL &&
+    if (kernel != nullptr &&
         !(command(mount, FLUSH_REQUEST_XATTR, "saved") && mount->is_up)) {
         life->holds_calls = false;
         thread_wake_all(&mount->changed);
@@ -263,7 +263,7 @@ static int unmount(struct mount *mount, bool is_final)
     mount->is_up = false;
     life->is_ending = true;
     life->is_final = is_final;
-    if (kernel != NULL) {
+    if (kernel != nullptr) {
         kernel_disconnect(kernel);
     } else {
         process_terminate(mount->process);
@@ -289,7 +289,7 @@ void mount_drop_caches(struct mount *mount)
     struct kernel *kernel = mount->life->kernel;
     struct knode *knode;
 
-    if (kernel == NULL) {
+    if (kernel == nullptr) {
         return;
     }
     dentries_shrink(kernel->root);

@@ -22,7 +22,7 @@ void orphans_note(const struct orphan_report *report,
 {
     const struct fusefs *self = fusefs_serving();
 
-    if (self != NULL && number != 0) { /* 0 only asks about a close */
+    if (self != nullptr && number != 0) { /* 0 only asks about a close */
         struct orphan *orphan = sim_alloc(sizeof *orphan);
 
         *orphan = (struct orphan){ report->session,
@@ -51,12 +51,13 @@ static bool releases(const struct orphan_report *report,
 /* A file that was opened after its announcement may have got a name since. */
 void orphans_check_open(const struct mount *mount)
 {
-    for (const struct orphan *orphan = mount->life->orphans; orphan != NULL;
+    for (const struct orphan *orphan = mount->life->orphans; orphan != nullptr;
          orphan = orphan->older) {
         const struct knode *knode =
             knode_find(mount->life->kernel, orphan->ino);
 
-        if (orphan->is_released && knode != NULL && S_ISREG(knode->attr.mode) &&
+        if (orphan->is_released && knode != nullptr &&
+            S_ISREG(knode->attr.mode) &&
             programs_keep_open(knode, orphan->announced_ns)) {
             sim_fail("open file is released",
                      "%s: node=%#" PRIx64 ", the orphan %" PRIu64
@@ -70,10 +71,10 @@ void orphans_check_report(const struct orphan_report *report)
 {
     const struct fusefs *self = fusefs_serving();
 
-    if (self == NULL) {
+    if (self == nullptr) {
         return;
     }
-    for (struct orphan *orphan = self->mount->life->orphans; orphan != NULL;
+    for (struct orphan *orphan = self->mount->life->orphans; orphan != nullptr;
          orphan = orphan->older) {
         orphan->is_released = orphan->is_released || releases(report, orphan);
     }
@@ -82,7 +83,7 @@ void orphans_check_report(const struct orphan_report *report)
 
 void orphans_forget(const struct mount *mount)
 {
-    while (mount->life->orphans != NULL) {
+    while (mount->life->orphans != nullptr) {
         struct orphan *orphan = mount->life->orphans;
 
         mount->life->orphans = orphan->older;

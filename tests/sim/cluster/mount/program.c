@@ -31,7 +31,7 @@ struct program *program_new(struct mount *mount, uid_t uid)
 void program_free(struct program *program)
 {
     for (int fd = 0; fd < DESCRIPTORS_MAX; fd++) {
-        if (program->files[fd].knode != NULL) {
+        if (program->files[fd].knode != nullptr) {
             (void)sys_close(program, fd);
         }
     }
@@ -169,7 +169,7 @@ struct knode *syscall_hold(struct program *program, struct knode *knode)
 
 static void take_lock(struct program *program, struct knode *knode, int change)
 {
-    if (knode != NULL) {
+    if (knode != nullptr) {
         assert(program->n_locked < LOCKED_MAX);
         program->locked[program->n_locked++] = knode;
         knode->n_lockers += change;
@@ -178,12 +178,12 @@ static void take_lock(struct program *program, struct knode *knode, int change)
 
 void syscall_lock(struct program *program, struct knode *a, struct knode *b)
 {
-    while ((a != NULL && a->n_lockers != 0) ||
-           (b != NULL && b->n_lockers != 0)) {
+    while ((a != nullptr && a->n_lockers != 0) ||
+           (b != nullptr && b->n_lockers != 0)) {
         (void)thread_wait(&program->kernel->unlocked, NEVER);
     }
     take_lock(program, a, -1);
-    take_lock(program, b != a ? b : NULL, -1);
+    take_lock(program, b != a ? b : nullptr, -1);
 }
 
 void syscall_lock_shared(struct program *program, struct knode *knode)
@@ -217,7 +217,8 @@ int syscall_request(const struct program *program,
 
 int syscall_file(struct program *program, int fd, struct open_file **ret_file)
 {
-    if (fd < 0 || fd >= DESCRIPTORS_MAX || program->files[fd].knode == NULL) {
+    if (fd < 0 || fd >= DESCRIPTORS_MAX ||
+        program->files[fd].knode == nullptr) {
         return -EBADF;
     }
     *ret_file = &program->files[fd];

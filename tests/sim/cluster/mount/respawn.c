@@ -17,7 +17,7 @@ static struct fusefs *find_self(void)
 {
     struct fusefs *fusefs = newest;
 
-    while (fusefs != NULL && fusefs->process != process_self()) {
+    while (fusefs != nullptr && fusefs->process != process_self()) {
         fusefs = fusefs->next;
     }
     return fusefs;
@@ -27,7 +27,7 @@ struct fusefs *fusefs_self(void)
 {
     struct fusefs *self = find_self();
 
-    assert(self != NULL);
+    assert(self != nullptr);
     return self;
 }
 
@@ -35,17 +35,17 @@ struct fusefs *fusefs_serving(void)
 {
     struct fusefs *self = find_self();
 
-    return self != NULL && self->has_taken_over &&
+    return self != nullptr && self->has_taken_over &&
                    self->mount->process == self->process
                ? self
-               : NULL;
+               : nullptr;
 }
 
 bool fusefs_is_device(int fd)
 {
     const struct fusefs *self = find_self();
 
-    return self != NULL && fd == self->fds.device;
+    return self != nullptr && fd == self->fds.device;
 }
 
 struct fusefs_fds fusefs_inherited(void)
@@ -56,21 +56,21 @@ struct fusefs_fds fusefs_inherited(void)
 /* Replace `*kept` by the caller's descriptor, or by nothing for -1. */
 static void keep(struct description **kept, int fd)
 {
-    if (*kept != NULL) {
+    if (*kept != nullptr) {
         description_release(*kept);
     }
-    *kept = fd >= 0 ? description_hold(process_self(), fd) : NULL;
+    *kept = fd >= 0 ? description_hold(process_self(), fd) : nullptr;
 }
 
 static int give(struct description *description, const struct fusefs *to)
 {
-    return description != NULL ? description_give(description, to->process)
-                               : -1;
+    return description != nullptr ? description_give(description, to->process)
+                                  : -1;
 }
 
 static int pass(int fd, const struct fusefs *to)
 {
-    struct description *description = NULL;
+    struct description *description = nullptr;
 
     keep(&description, fd);
     fd = give(description, to);
@@ -81,12 +81,10 @@ static int pass(int fd, const struct fusefs *to)
 /* An empty file stands for the device in the table of descriptors. */
 static struct fusefs *start(struct mount *mount)
 {
-    const char *argv[] = { "gabion-fusefs",
-                           mounts_source(),
-                           "/mnt",
-                           "-o",
-                           mount->life->option_text,
-                           NULL };
+    const char *argv[] = {
+        "gabion-fusefs",          mounts_source(), "/mnt", "-o",
+        mount->life->option_text, nullptr
+    };
     struct description *device = description_new_memory();
     struct fusefs *fusefs = sim_alloc(sizeof *fusefs);
 
@@ -153,7 +151,7 @@ static int run_process(struct mount *mount)
 
 static bool may_respawn(const struct mount *mount, unsigned n_boots)
 {
-    return mount->life->has_parent && mount->life->ledger != NULL &&
+    return mount->life->has_parent && mount->life->ledger != nullptr &&
            mount->machine->is_on && mount->machine->n_boots == n_boots;
 }
 
@@ -178,7 +176,7 @@ bool fusefs_supervise(struct mount *mount)
         sim_fail("client exits", "%s, with %d: %s", mount->name, status,
                  mount->process->last_error);
     }
-    for (struct fusefs *fusefs = newest; fusefs != NULL;
+    for (struct fusefs *fusefs = newest; fusefs != nullptr;
          fusefs = fusefs->next) {
         if (fusefs->mount == mount) {
             process_kill(fusefs->process);

@@ -13,7 +13,7 @@ static int get_attr(struct program *program,
     int rc = walk_path(program, path, &knode);
 
     return rc < 0 ? rc
-                  : walk_refresh(program, knode, STALE_ALL, NULL, ret_attr);
+                  : walk_refresh(program, knode, STALE_ALL, nullptr, ret_attr);
 }
 
 static struct stat stat_of(const struct fuse_attr *attr)
@@ -149,7 +149,7 @@ static int set_attr(struct program *program,
     if ((in.valid & (FATTR_UID | FATTR_GID)) != 0 && !S_ISDIR(in.mode)) {
         in.valid |= FATTR_KILL_SUIDGID;
     }
-    syscall_lock(program, knode, NULL);
+    syscall_lock(program, knode, nullptr);
     knode->is_resizing = truncates;
     rc = syscall_request(program, knode, FUSE_SETATTR, &request);
     knode->is_resizing = false;
@@ -207,7 +207,7 @@ int sys_utimens(struct program *program,
 {
     struct fuse_setattr_in in = { .valid = FATTR_ATIME | FATTR_MTIME };
 
-    if (times == NULL) {
+    if (times == nullptr) {
         in.valid |= FATTR_ATIME_NOW | FATTR_MTIME_NOW;
     } else {
         in.atime = (uint64_t)times[0].tv_sec;
@@ -274,7 +274,7 @@ static int change_xattr(struct program *program,
         !S_ISDIR(knode->attr.mode)) {
         return -EPERM;
     }
-    syscall_lock(program, knode, NULL);
+    syscall_lock(program, knode, nullptr);
     rc = is_acl ? 0 : walk_permit(program, knode);
     rc = rc < 0 ? rc : syscall_request(program, knode, opcode, request);
     if (rc == 0 || is_acl) {
@@ -350,7 +350,7 @@ int sys_listxattr(struct program *program,
 {
     while (syscall_tries(program, SYSTEM_CALL_OTHER)) {
         program->result =
-            read_xattr(program, path, part(NULL, 0), part(ret_list, size));
+            read_xattr(program, path, part(nullptr, 0), part(ret_list, size));
     }
     return syscall_end(program, "listxattr %s", path);
 }

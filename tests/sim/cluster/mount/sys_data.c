@@ -110,7 +110,7 @@ static int read_pages(struct transfer *io, size_t n_max)
         pages[n] = page_lock(knode, first + n);
         n++;
     } while (n < n_max && (first + n) * PAGE_BYTES < knode->attr.size &&
-             page_find(knode, first + n) == NULL);
+             page_find(knode, first + n) == nullptr);
     data = sim_alloc(n * PAGE_BYTES);
     rc = send_read(io, first * PAGE_BYTES, part(data, n * PAGE_BYTES));
     end = first * PAGE_BYTES + MAX(rc, 0);
@@ -149,7 +149,7 @@ static int read_ahead(struct transfer *io, size_t n)
         rc = read_pages(io, 1);
     } while (rc > 0 &&
              io->offset < MIN(MIN(io->end, failed.end), knode->attr.size) &&
-             page_find(knode, io->offset / PAGE_BYTES) == NULL);
+             page_find(knode, io->offset / PAGE_BYTES) == nullptr);
     LIST_REMOVE(&failed, link);
     return rc;
 }
@@ -161,7 +161,7 @@ static int read_cached(struct transfer *io)
     size_t n = MAX(howmany(io->end - io->offset, PAGE_BYTES),
                    knode->kernel->readahead_pages);
 
-    if (page == NULL) {
+    if (page == nullptr) {
         return read_ahead(io, MIN(n, REQUEST_PAGES));
     }
     if (page->is_locked) {
@@ -177,12 +177,13 @@ static int read_file(struct program *program,
                      struct iovec room,
                      uint64_t offset)
 {
-    struct transfer io = { program, NULL, room.iov_base, offset,
+    struct transfer io = { program, nullptr, room.iov_base, offset,
                            offset + room.iov_len };
     int rc = get_file(program, fd, O_WRONLY, &io.file);
 
     if (rc == 0 && !bypasses_cache(io.file)) {
-        rc = walk_refresh(program, io.file->knode, STALE_SIZE, io.file, NULL);
+        rc =
+            walk_refresh(program, io.file->knode, STALE_SIZE, io.file, nullptr);
     }
     while (rc >= 0) {
         if (!bypasses_cache(io.file)) {
@@ -295,7 +296,7 @@ static int sync_file(struct program *program, int fd)
         return rc < 0 ? rc : -EBADF;
     }
     in.fh = file->opened.fh;
-    syscall_lock(program, file->knode, NULL);
+    syscall_lock(program, file->knode, nullptr);
     return syscall_request(program, file->knode,
                            S_ISDIR(file->knode->attr.mode) ? FUSE_FSYNCDIR
                                                            : FUSE_FSYNC,
@@ -315,7 +316,7 @@ static int write_file(struct program *program,
         return rc;
     }
     knode = io.file->knode;
-    syscall_lock(program, knode, NULL);
+    syscall_lock(program, knode, nullptr);
     offset = (io.file->flags & O_APPEND) != 0 ? knode->attr.size : offset;
     io.offset = offset;
     io.end = offset + data.iov_len;
@@ -377,7 +378,7 @@ static int control_flags(struct program *program,
     }
     in.fh = file->opened.fh;
     in.flags = S_ISDIR(file->knode->attr.mode) ? FUSE_IOCTL_DIR : 0;
-    syscall_lock(program, sets ? file->knode : NULL, NULL);
+    syscall_lock(program, sets ? file->knode : nullptr, nullptr);
     rc = syscall_request(program, file->knode, FUSE_IOCTL, &request);
     return rc < 0 ? rc : (int)out.flags;
 }
@@ -413,7 +414,7 @@ static int allocate(struct program *program,
         return rc;
     }
     in.fh = file->opened.fh;
-    syscall_lock(program, file->knode, NULL);
+    syscall_lock(program, file->knode, nullptr);
     file->knode->is_resizing = size > 0;
     rc = syscall_request(program, file->knode, FUSE_FALLOCATE,
                          &(struct request){ .in = { PART(in) } });
@@ -457,7 +458,7 @@ static int64_t seek(struct program *program, int fd, struct fuse_lseek_in in)
         return rc;
     }
     in.fh = file->opened.fh;
-    syscall_lock(program, file->knode, NULL);
+    syscall_lock(program, file->knode, nullptr);
     rc = syscall_request(program, file->knode, FUSE_LSEEK, &request);
     return rc < 0 ? rc : (int64_t)out.offset;
 }
@@ -487,7 +488,7 @@ static int send_copy(struct program *program,
     in.fh_in = from->opened.fh;
     in.fh_out = to->opened.fh;
     in.nodeid_out = to->knode->id;
-    syscall_lock(program, to->knode, NULL);
+    syscall_lock(program, to->knode, nullptr);
     to->knode->is_resizing = in.off_out + in.len > to->knode->attr.size;
     rc = syscall_request(program, from->knode, FUSE_COPY_FILE_RANGE, &request);
     if (out.size > 0) {
@@ -513,7 +514,7 @@ static int copy(struct program *program,
     if (rc < 0 || (to->flags & O_APPEND) != 0) {
         return rc < 0 ? rc : -EBADF;
     }
-    rc = walk_refresh(program, from->knode, STALE_SIZE, NULL, &attr);
+    rc = walk_refresh(program, from->knode, STALE_SIZE, nullptr, &attr);
     if (rc < 0 || in.off_in >= attr.size || in.len == 0) {
         return rc;
     }

@@ -23,7 +23,7 @@ static void add_entry(struct program *program,
     }
     listing->entries =
         reallocarray(listing->entries, listing->n + 1, sizeof entry);
-    assert(listing->entries != NULL);
+    assert(listing->entries != nullptr);
     listing->entries[listing->n++] = entry;
     if (plus->entry_out.nodeid != 0) {
         (void)walk_enter(program, &place, request, &plus->entry_out);
@@ -78,7 +78,7 @@ static int read_cached(struct program *program,
     int rc;
 
     syscall_lock_shared(program, knode);
-    rc = walk_refresh(program, knode, STALE_SIZE, NULL, NULL);
+    rc = walk_refresh(program, knode, STALE_SIZE, nullptr, nullptr);
     syscall_unlock(program);
     if (rc < 0) {
         return rc;
@@ -131,7 +131,7 @@ int sys_list(struct program *program,
     qsort(listing.entries, listing.n, sizeof *listing.entries, compare_names);
     if (program->result < 0) {
         free(listing.entries);
-        listing.entries = NULL;
+        listing.entries = nullptr;
     }
     *ret_entries = listing.entries;
     return syscall_end(program, "list %s", path);

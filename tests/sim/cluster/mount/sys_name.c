@@ -20,17 +20,17 @@ static int create(struct program *program,
     if (rc < 0) {
         return rc;
     }
-    syscall_lock(program, place.parent, NULL);
+    syscall_lock(program, place.parent, nullptr);
     rc = walk_last(program, &place, true);
-    if (rc < 0 || place.knode != NULL) {
+    if (rc < 0 || place.knode != nullptr) {
         program->may_repeat = false;
         return rc < 0 ? rc : -EEXIST;
     }
     rc = walk_permit(program, place.parent);
-    if (rc < 0 || (source != NULL && S_ISDIR(source->attr.mode))) {
+    if (rc < 0 || (source != nullptr && S_ISDIR(source->attr.mode))) {
         return rc < 0 ? rc : -EPERM;
     }
-    syscall_lock(program, source, NULL);
+    syscall_lock(program, source, nullptr);
     request.in[name_index] = TEXT(place.name);
     request.in[1 - name_index] = argument;
     rc = syscall_request(program, place.parent, opcode, &request);
@@ -50,7 +50,7 @@ int sys_mkdir(struct program *program, const char *path, mode_t mode)
     const struct fuse_mkdir_in in = { .mode = mode & (ACCESSPERMS | S_ISVTX) };
 
     while (syscall_tries(program, SYSTEM_CALL_CREATE)) {
-        program->result = create(program, path, FUSE_MKDIR, PART(in), NULL);
+        program->result = create(program, path, FUSE_MKDIR, PART(in), nullptr);
     }
     return syscall_end(program, "mkdir %s %o", path, mode);
 }
@@ -60,7 +60,7 @@ int sys_mknod(struct program *program, const char *path, mode_t mode)
     const struct fuse_mknod_in in = { .mode = mode };
 
     while (syscall_tries(program, SYSTEM_CALL_CREATE)) {
-        program->result = create(program, path, FUSE_MKNOD, PART(in), NULL);
+        program->result = create(program, path, FUSE_MKNOD, PART(in), nullptr);
     }
     return syscall_end(program, "mknod %s %o", path, mode);
 }
@@ -69,7 +69,7 @@ int sys_symlink(struct program *program, const char *target, const char *path)
 {
     while (syscall_tries(program, SYSTEM_CALL_CREATE)) {
         program->result =
-            create(program, path, FUSE_SYMLINK, TEXT(target), NULL);
+            create(program, path, FUSE_SYMLINK, TEXT(target), nullptr);
     }
     return syscall_end(program, "symlink %s -> %.40s", path, target);
 }
@@ -142,9 +142,9 @@ static int remove_name(struct program *program,
     if (rc < 0) {
         return rc;
     }
-    syscall_lock(program, place.parent, NULL);
+    syscall_lock(program, place.parent, nullptr);
     rc = walk_last(program, &place, false);
-    if (rc < 0 || place.knode == NULL) {
+    if (rc < 0 || place.knode == nullptr) {
         return rc < 0 ? rc : -ENOENT;
     }
     rc = walk_permit(program, place.parent);
@@ -152,7 +152,7 @@ static int remove_name(struct program *program,
     if (rc < 0) {
         return rc;
     }
-    syscall_lock(program, place.knode, NULL);
+    syscall_lock(program, place.knode, nullptr);
     rc = syscall_request(program, place.parent, opcode,
                          &(struct request){ .in = { TEXT(place.name) } });
     if (rc == 0) {
@@ -191,14 +191,14 @@ static int find_both(struct program *program,
     bool exchanges = flags == RENAME_EXCHANGE;
     int rc = walk_last(program, from, false);
 
-    if (rc < 0 || from->knode == NULL) {
+    if (rc < 0 || from->knode == nullptr) {
         return rc < 0 ? rc : -ENOENT;
     }
     rc = walk_last(program, to, !exchanges);
-    if (rc < 0 || (exchanges && to->knode == NULL)) {
+    if (rc < 0 || (exchanges && to->knode == nullptr)) {
         return rc < 0 ? rc : -ENOENT;
     }
-    if (flags == RENAME_NOREPLACE && to->knode != NULL) {
+    if (flags == RENAME_NOREPLACE && to->knode != nullptr) {
         return -EEXIST;
     }
     if (dentries_lead_to(from->knode, to->parent)) {
@@ -214,7 +214,7 @@ static int64_t cached_until_ns(const struct place *place)
 {
     const struct dentry *dentry = dentry_find(place->parent, place->name);
 
-    return dentry != NULL ? dentry->until_ns : 0;
+    return dentry != nullptr ? dentry->until_ns : 0;
 }
 
 /* A name takes its timeout along. */
@@ -227,7 +227,7 @@ static void note_rename(const struct place *from,
     walk_note_change(from->parent);
     walk_note_change(to->parent);
     from->knode->stale |= STALE_OTHER;
-    if (to->knode != NULL) {
+    if (to->knode != nullptr) {
         knode_invalidate(to->knode, STALE_OTHER);
     }
     dentry_set(to->parent, to->name, from->knode, cached_until_ns(from));
@@ -256,14 +256,14 @@ static int move_locked(struct program *program,
     is_directory = S_ISDIR(from->knode->attr.mode);
     rc = walk_permit(program, from->parent);
     rc = rc < 0 ? rc : walk_permit(program, to->parent);
-    if (rc == 0 && to->knode != NULL && flags != RENAME_EXCHANGE) {
+    if (rc == 0 && to->knode != nullptr && flags != RENAME_EXCHANGE) {
         rc = check_type(to->knode, is_directory);
     }
     if (rc < 0) {
         return rc;
     }
     syscall_lock(program,
-                 is_directory && from->parent == to->parent ? NULL
+                 is_directory && from->parent == to->parent ? nullptr
                                                             : from->knode,
                  to->knode);
     rc = syscall_request(program, from->parent, FUSE_RENAME2, &request);

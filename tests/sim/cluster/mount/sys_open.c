@@ -93,9 +93,9 @@ static int open_or_create(struct program *program,
     bool is_exclusive = (file->flags & O_EXCL) != 0;
     int rc;
 
-    syscall_lock(program, place->parent, NULL);
+    syscall_lock(program, place->parent, nullptr);
     rc = walk_last(program, place, is_exclusive);
-    if (rc < 0 || place->knode == NULL) {
+    if (rc < 0 || place->knode == nullptr) {
         return rc < 0 ? rc : create_file(program, place, mode, file);
     }
     syscall_unlock(program);
@@ -152,7 +152,7 @@ int sys_open(struct program *program, const char *path, int flags, mode_t mode)
     static const char *const modes[] = { "RDONLY", "WRONLY", "RDWR", "" };
     int fd = 3;
 
-    while (program->files[fd].knode != NULL) {
+    while (program->files[fd].knode != nullptr) {
         fd++;
         assert(fd < DESCRIPTORS_MAX);
     }
@@ -172,7 +172,7 @@ int sys_open(struct program *program, const char *path, int flags, mode_t mode)
         word_if(flags, O_EXCL, "|EXCL"), word_if(flags, O_TRUNC, "|TRUNC"),
         word_if(flags, O_APPEND, "|APPEND"), word_if(flags, O_SYNC, "|SYNC"),
         word_if(flags, O_DIRECT, "|DIRECT"),
-        program->files[fd].knode != NULL ? program->files[fd].knode->id : 0);
+        program->files[fd].knode != nullptr ? program->files[fd].knode->id : 0);
 }
 
 /* ------------------------------------------------------------------ closing */
@@ -194,7 +194,7 @@ void open_file_close(struct open_file *file)
     }
     file->knode->kernel->n_users--;
     knode_unref(file->knode);
-    file->knode = NULL;
+    file->knode = nullptr;
 }
 
 static int flush(struct program *program, int fd)

@@ -16,45 +16,45 @@ static const struct {
     uint32_t opcode; /* 0: a gateway serves it */
     const char *job; /* as for gateway_run(), or NULL */
 } kinds[] = {
-    { "lookup", FUSE_LOOKUP, NULL },
-    { "forget", FUSE_FORGET, NULL },
-    { "getattr", FUSE_GETATTR, NULL },
-    { "setattr", FUSE_SETATTR, NULL },
-    { "readlink", FUSE_READLINK, NULL },
-    { "symlink", FUSE_SYMLINK, NULL },
-    { "mknod", FUSE_MKNOD, NULL },
-    { "mkdir", FUSE_MKDIR, NULL },
-    { "unlink", FUSE_UNLINK, NULL },
-    { "rmdir", FUSE_RMDIR, NULL },
-    { "rename2", FUSE_RENAME2, NULL },
-    { "link", FUSE_LINK, NULL },
-    { "open", FUSE_OPEN, NULL },
-    { "create", FUSE_CREATE, NULL },
-    { "tmpfile", FUSE_TMPFILE, NULL },
-    { "read", FUSE_READ, NULL },
-    { "write", FUSE_WRITE, NULL },
-    { "flush", FUSE_FLUSH, NULL },
-    { "release", FUSE_RELEASE, NULL },
-    { "fsync", FUSE_FSYNC, NULL },
-    { "opendir", FUSE_OPENDIR, NULL },
-    { "readdirplus", FUSE_READDIRPLUS, NULL },
-    { "fsyncdir", FUSE_FSYNCDIR, NULL },
-    { "releasedir", FUSE_RELEASEDIR, NULL },
-    { "statfs", FUSE_STATFS, NULL },
-    { "syncfs", FUSE_SYNCFS, NULL },
-    { "setxattr", FUSE_SETXATTR, NULL },
-    { "getxattr", FUSE_GETXATTR, NULL },
-    { "listxattr", FUSE_LISTXATTR, NULL },
-    { "removexattr", FUSE_REMOVEXATTR, NULL },
-    { "getlk", FUSE_GETLK, NULL },
-    { "setlk", FUSE_SETLK, NULL },
-    { "setlkw", FUSE_SETLKW, NULL },
-    { "interrupt", FUSE_INTERRUPT, NULL },
-    { "fallocate", FUSE_FALLOCATE, NULL },
-    { "ioctl", FUSE_IOCTL, NULL },
-    { "lseek", FUSE_LSEEK, NULL },
-    { "copy_file_range", FUSE_COPY_FILE_RANGE, NULL },
-    { "statx", OPCODE_STATX, NULL },
+    { "lookup", FUSE_LOOKUP, nullptr },
+    { "forget", FUSE_FORGET, nullptr },
+    { "getattr", FUSE_GETATTR, nullptr },
+    { "setattr", FUSE_SETATTR, nullptr },
+    { "readlink", FUSE_READLINK, nullptr },
+    { "symlink", FUSE_SYMLINK, nullptr },
+    { "mknod", FUSE_MKNOD, nullptr },
+    { "mkdir", FUSE_MKDIR, nullptr },
+    { "unlink", FUSE_UNLINK, nullptr },
+    { "rmdir", FUSE_RMDIR, nullptr },
+    { "rename2", FUSE_RENAME2, nullptr },
+    { "link", FUSE_LINK, nullptr },
+    { "open", FUSE_OPEN, nullptr },
+    { "create", FUSE_CREATE, nullptr },
+    { "tmpfile", FUSE_TMPFILE, nullptr },
+    { "read", FUSE_READ, nullptr },
+    { "write", FUSE_WRITE, nullptr },
+    { "flush", FUSE_FLUSH, nullptr },
+    { "release", FUSE_RELEASE, nullptr },
+    { "fsync", FUSE_FSYNC, nullptr },
+    { "opendir", FUSE_OPENDIR, nullptr },
+    { "readdirplus", FUSE_READDIRPLUS, nullptr },
+    { "fsyncdir", FUSE_FSYNCDIR, nullptr },
+    { "releasedir", FUSE_RELEASEDIR, nullptr },
+    { "statfs", FUSE_STATFS, nullptr },
+    { "syncfs", FUSE_SYNCFS, nullptr },
+    { "setxattr", FUSE_SETXATTR, nullptr },
+    { "getxattr", FUSE_GETXATTR, nullptr },
+    { "listxattr", FUSE_LISTXATTR, nullptr },
+    { "removexattr", FUSE_REMOVEXATTR, nullptr },
+    { "getlk", FUSE_GETLK, nullptr },
+    { "setlk", FUSE_SETLK, nullptr },
+    { "setlkw", FUSE_SETLKW, nullptr },
+    { "interrupt", FUSE_INTERRUPT, nullptr },
+    { "fallocate", FUSE_FALLOCATE, nullptr },
+    { "ioctl", FUSE_IOCTL, nullptr },
+    { "lseek", FUSE_LSEEK, nullptr },
+    { "copy_file_range", FUSE_COPY_FILE_RANGE, nullptr },
+    { "statx", OPCODE_STATX, nullptr },
     JOB("put"),
     JOB("get"),
     JOB("remove"),
@@ -77,13 +77,13 @@ const char *trap_pick_kind(struct rng *rng)
 
 bool trap_await(struct trap *trap, int64_t until_ns)
 {
-    assert(trap->process == NULL);
+    assert(trap->process == nullptr);
     LIST_INSERT_HEAD(&traps, trap, link);
     (void)thread_wait(&trap->sprung, until_ns);
-    if (trap->process == NULL) {
+    if (trap->process == nullptr) {
         trap_remove(trap);
     }
-    return trap->process != NULL;
+    return trap->process != nullptr;
 }
 
 void trap_remove(struct trap *trap)
@@ -101,7 +101,7 @@ static struct trap *find_own(void)
 {
     struct trap *trap = LIST_FIRST(&traps);
 
-    while (trap != NULL && trap->process != process_self()) {
+    while (trap != nullptr && trap->process != process_self()) {
         trap = LIST_NEXT(trap, link);
     }
     return trap;
@@ -111,11 +111,11 @@ static void spring(struct mount *mount, const char *kind, uint64_t request)
 {
     struct trap *trap;
 
-    if (mount->process != process_self() || find_own() != NULL) {
+    if (mount->process != process_self() || find_own() != nullptr) {
         return;
     }
     LIST_FOREACH (trap, &traps, link) {
-        if (trap->process == NULL && trap->kind == kind &&
+        if (trap->process == nullptr && trap->kind == kind &&
             trap->accepts(mount)) {
             trap->mount = mount;
             trap->process = mount->process;
@@ -143,7 +143,7 @@ void traps_note_fuse(struct mount *mount, uint32_t opcode, uint64_t request)
 void traps_note_job(struct mount *gateway, const char *name, uint64_t request)
 {
     for (size_t i = 0; i < N_KINDS; i++) {
-        if (kinds[i].job != NULL && strcmp(kinds[i].job, name) == 0) {
+        if (kinds[i].job != nullptr && strcmp(kinds[i].job, name) == 0) {
             spring(gateway, kinds[i].name, request);
         }
     }
@@ -153,7 +153,7 @@ void traps_note_reply(uint64_t request, bool is_sent)
 {
     const struct trap *trap = find_own();
 
-    if (trap != NULL && trap->request == request &&
+    if (trap != nullptr && trap->request == request &&
         (is_sent || !trap->lets_reply_out)) {
         process_exit(PROCESS_KILLED);
     }
@@ -163,8 +163,8 @@ void traps_note_record(void)
 {
     struct trap *trap = find_own();
 
-    if (trap != NULL && trap->thread == thread_self() && trap->n_records > 0 &&
-        --trap->n_records == 0) {
+    if (trap != nullptr && trap->thread == thread_self() &&
+        trap->n_records > 0 && --trap->n_records == 0) {
         process_exit(PROCESS_KILLED);
     }
 }

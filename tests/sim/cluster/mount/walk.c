@@ -13,8 +13,8 @@ int walk_refresh(const struct program *program,
                  struct fuse_attr *ret_attr)
 {
     const struct fuse_getattr_in in = {
-        .getattr_flags = file != NULL ? FUSE_GETATTR_FH : 0,
-        .fh = file != NULL ? file->opened.fh : 0,
+        .getattr_flags = file != nullptr ? FUSE_GETATTR_FH : 0,
+        .fh = file != nullptr ? file->opened.fh : 0,
     };
     struct fuse_attr_out out = { .attr = knode->attr };
     bool is_due = (knode->stale & needed) != 0 ||
@@ -29,7 +29,7 @@ int walk_refresh(const struct program *program,
         }
         (void)knode_update(knode, &request, &out);
     }
-    if (ret_attr != NULL) {
+    if (ret_attr != nullptr) {
         *ret_attr = out.attr;
     }
     return 0;
@@ -37,7 +37,7 @@ int walk_refresh(const struct program *program,
 
 int walk_permit(const struct program *program, struct knode *knode)
 {
-    return walk_refresh(program, knode, STALE_MODE, NULL, NULL);
+    return walk_refresh(program, knode, STALE_MODE, nullptr, nullptr);
 }
 
 void walk_note_change(struct knode *directory)
@@ -56,7 +56,7 @@ int walk_enter(struct program *program,
     place->knode = entry->nodeid != 0
                        ? syscall_hold(program, knode_enter(program->kernel,
                                                            request, entry))
-                       : NULL;
+                       : nullptr;
     return dentry_splice(
         place->parent, place->name, place->knode,
         request_until_ns(request, entry->entry_valid, entry->entry_valid_nsec));
@@ -82,7 +82,7 @@ static bool revalidate(const struct program *program, const struct place *place)
             FUSE_FORGET, PART(in));
     }
     dentry = dentry_find(place->parent, place->name);
-    if (dentry == NULL || dentry->knode != place->knode) {
+    if (dentry == nullptr || dentry->knode != place->knode) {
         return is_same;
     }
     if (is_same) {
@@ -100,17 +100,18 @@ static bool find_cached(struct program *program,
 {
     const struct dentry *dentry = dentry_find(place->parent, place->name);
 
-    if (dentry == NULL || (dentry->knode != NULL && dentry->knode->is_bad)) {
+    if (dentry == nullptr ||
+        (dentry->knode != nullptr && dentry->knode->is_bad)) {
         return false;
     }
     place->knode = knode_ref(dentry->knode);
     if ((now_ns() < dentry->until_ns && !is_forced && !program->revalidates) ||
-        (place->knode != NULL && revalidate(program, place))) {
+        (place->knode != nullptr && revalidate(program, place))) {
         (void)syscall_hold(program, place->knode);
         return true;
     }
     knode_unref(place->knode);
-    place->knode = NULL;
+    place->knode = nullptr;
     return false;
 }
 
@@ -140,15 +141,15 @@ static int step(struct program *program, struct place *place)
         rc = walk_last(program, place, false);
         syscall_unlock(program);
     }
-    return rc == 0 && place->knode == NULL ? -ENOENT : rc;
+    return rc == 0 && place->knode == nullptr ? -ENOENT : rc;
 }
 
 /* -------------------------------------------------------------------- paths */
 
 int walk_descriptor(const char *path)
 {
-    return *path == '@' && strchr(path, '/') == NULL
-               ? (int)strtol(path + 1, NULL, 10)
+    return *path == '@' && strchr(path, '/') == nullptr
+               ? (int)strtol(path + 1, nullptr, 10)
                : -1;
 }
 
@@ -163,15 +164,15 @@ static int walk_once(struct program *program,
     if (*path == '@') {
         struct open_file *file;
 
-        rc = syscall_file(program, (int)strtol(path + 1, NULL, 10), &file);
-        place->knode = rc == 0 ? file->knode : NULL;
+        rc = syscall_file(program, (int)strtol(path + 1, nullptr, 10), &file);
+        place->knode = rc == 0 ? file->knode : nullptr;
         path = strchrnul(path, '/');
     }
     while (rc == 0 && path[0] != '\0' && path[1] != '\0') {
         const char *end = strchrnul(path + 1, '/');
         char *name;
 
-        assert(path[0] == '/' && place->knode != NULL);
+        assert(path[0] == '/' && place->knode != nullptr);
         *place = (struct place){ .parent = place->knode, .name = path + 1 };
         rc = S_ISDIR(place->parent->attr.mode)
                  ? walk_permit(program, place->parent)
@@ -182,7 +183,7 @@ static int walk_once(struct program *program,
         name = sim_format("%.*s", (int)(end - place->name), place->name);
         place->name = name;
         rc = step(program, place);
-        place->name = NULL;
+        place->name = nullptr;
         free(name);
         path = end;
     }

@@ -24,7 +24,7 @@ void packet_free(struct packet *packet)
     grpc_slice_unref(packet->item.value);
     grpc_slice_unref(packet->message);
     grpc_slice_unref(packet->details);
-    if (packet->exchange != NULL) {
+    if (packet->exchange != nullptr) {
         exchange_unref(packet->exchange);
     }
     free(packet);
@@ -34,7 +34,7 @@ static struct packet *take_first(struct packets *packets)
 {
     struct packet *packet = STAILQ_FIRST(packets);
 
-    if (packet != NULL) {
+    if (packet != nullptr) {
         STAILQ_REMOVE_HEAD(packets, link);
     }
     return packet;
@@ -44,7 +44,7 @@ static void free_packets(struct packets *packets)
 {
     struct packet *packet;
 
-    while ((packet = take_first(packets)) != NULL) {
+    while ((packet = take_first(packets)) != nullptr) {
         packet_free(packet);
     }
 }
@@ -57,7 +57,7 @@ void exchange_unref(struct exchange *exchange)
     for (enum side side = CLIENT; side <= SERVER; side++) {
         grpc_call *call = &exchange->calls[side];
 
-        assert(call->list == NULL);
+        assert(call->list == nullptr);
         free_packets(&call->inbox);
         grpc_slice_unref(call->item.key);
         grpc_slice_unref(call->item.value);
@@ -69,11 +69,11 @@ void exchange_unref(struct exchange *exchange)
 
 void call_move(grpc_call *call, struct calls *list)
 {
-    if (call->list != NULL) {
+    if (call->list != nullptr) {
         TAILQ_REMOVE(call->list, call, in_list);
     }
     call->list = list;
-    if (list != NULL) {
+    if (list != nullptr) {
         TAILQ_INSERT_TAIL(list, call, in_list);
     }
 }
@@ -99,9 +99,9 @@ void call_read_metadata(grpc_call *call, grpc_metadata_array *ret_array)
 grpc_byte_buffer *call_read_message(grpc_call *call)
 {
     struct packet *packet = take_first(&call->inbox);
-    grpc_byte_buffer *bytes = NULL;
+    grpc_byte_buffer *bytes = nullptr;
 
-    if (packet != NULL) {
+    if (packet != nullptr) {
         bytes = slice_scatter(packet->message);
         packet->message = grpc_empty_slice();
         packet_free(packet);
@@ -120,7 +120,7 @@ static bool is_satisfied(const grpc_call *call, grpc_op_type op)
     case GRPC_OP_RECV_CLOSE_ON_SERVER:
         return false;
     default:
-        return call->exchange->connection != NULL;
+        return call->exchange->connection != nullptr;
     }
 }
 
@@ -156,7 +156,8 @@ static void complete(grpc_call *call, const struct batch *batch)
                 call->status != GRPC_STATUS_OK;
             has_status = true;
         } else {
-            has_failed = batch->is_late || call->exchange->connection == NULL;
+            has_failed =
+                batch->is_late || call->exchange->connection == nullptr;
         }
     }
     queue_post(call->cq, batch->tag, has_status || !has_failed);
@@ -166,7 +167,7 @@ static void complete_batches(grpc_call *call)
 {
     struct batch **link = &call->batches;
 
-    while (*link != NULL && call->process->is_alive) {
+    while (*link != nullptr && call->process->is_alive) {
         struct batch *batch = *link;
 
         if (is_complete(call, batch)) {
@@ -190,9 +191,9 @@ static void end(grpc_call *call, grpc_status_code status, grpc_slice details)
     if (status != GRPC_STATUS_OK) {
         free_packets(&call->inbox);
     }
-    call_move(call, NULL);
+    call_move(call, nullptr);
     complete_batches(call);
-    if (connection != NULL) {
+    if (connection != nullptr) {
         connection_note_end_of_call(&connection->ends[call->side]);
     }
 }
@@ -238,7 +239,7 @@ static void send_packet(grpc_call *call, struct packet *packet)
 {
     struct exchange *exchange = call->exchange;
 
-    if (exchange->connection == NULL) {
+    if (exchange->connection == nullptr) {
         STAILQ_INSERT_TAIL(&exchange->unsent, packet, link);
         return;
     }
@@ -258,7 +259,7 @@ void call_connect(grpc_call *call, struct connection *connection)
     call->exchange->connection = connection;
     call->exchange->calls[SERVER].process = connection->ends[SERVER].process;
     call_move(call, &connection->ends[CLIENT].calls);
-    while ((packet = take_first(&call->exchange->unsent)) != NULL) {
+    while ((packet = take_first(&call->exchange->unsent)) != nullptr) {
         send_packet(call, packet);
     }
     complete_batches(call);
@@ -300,13 +301,14 @@ static void add_op(grpc_call *call, const grpc_op *op, struct packet *packet)
 
         packet->has_status = true;
         packet->status = op->data.send_status_from_server.status;
-        packet->details = text != NULL ? slice_copy(*text) : grpc_empty_slice();
+        packet->details =
+            text != nullptr ? slice_copy(*text) : grpc_empty_slice();
     }
 }
 
 static void send_ops(grpc_call *call, const grpc_op *ops, size_t n_ops)
 {
-    struct packet sent = { .exchange = NULL };
+    struct packet sent = { .exchange = nullptr };
 
     for (size_t i = 0; i < n_ops; i++) {
         add_op(call, &ops[i], &sent);
@@ -315,7 +317,7 @@ static void send_ops(grpc_call *call, const grpc_op *ops, size_t n_ops)
         sent.has_status) {
         struct packet *packet = malloc(sizeof *packet);
 
-        assert(packet != NULL);
+        assert(packet != nullptr);
         *packet = sent;
         send_packet(call, packet);
     }
@@ -337,7 +339,7 @@ grpc_call_error grpc_call_start_batch(grpc_call *call,
     enum point point = call->exchange->is_stream ? POINT_LOCK : POINT_SEND;
     struct batch *batch = malloc(sizeof *batch);
 
-    assert(batch != NULL && nops <= OPS_MAX && reserved == NULL);
+    assert(batch != nullptr && nops <= OPS_MAX && reserved == nullptr);
     thread_point(point);
     for (size_t i = 0; i < nops; i++) {
         batch->ops[i] = ops[i];
@@ -372,7 +374,7 @@ grpc_call *grpc_channel_create_call(grpc_channel *channel,
     struct exchange *exchange = sim_alloc(sizeof *exchange);
 
     (void)propagation_mask;
-    assert(parent_call == NULL && host == NULL && reserved == NULL);
+    assert(parent_call == nullptr && host == nullptr && reserved == nullptr);
     assert(GRPC_SLICE_LENGTH(method) < sizeof exchange->method);
     memcpy(exchange->method, GRPC_SLICE_START_PTR(method),
            GRPC_SLICE_LENGTH(method));
@@ -393,7 +395,7 @@ grpc_call *grpc_channel_create_call(grpc_channel *channel,
 
 grpc_call_error grpc_call_cancel(grpc_call *call, void *reserved)
 {
-    assert(reserved == NULL);
+    assert(reserved == nullptr);
     call_abort(call, GRPC_STATUS_CANCELLED);
     return GRPC_CALL_OK;
 }
@@ -419,7 +421,7 @@ char *grpc_call_get_peer(grpc_call *call)
 grpc_auth_context *grpc_call_auth_context(grpc_call *call)
 {
     (void)call;
-    return NULL;
+    return nullptr;
 }
 
 grpc_auth_property_iterator grpc_auth_context_find_properties_by_name(
@@ -432,11 +434,11 @@ grpc_auth_property_iterator grpc_auth_context_find_properties_by_name(
 const grpc_auth_property *grpc_auth_property_iterator_next(
     grpc_auth_property_iterator *it)
 {
-    assert(it->ctx == NULL);
-    return NULL;
+    assert(it->ctx == nullptr);
+    return nullptr;
 }
 
 void grpc_auth_context_release(grpc_auth_context *context)
 {
-    assert(context == NULL);
+    assert(context == nullptr);
 }

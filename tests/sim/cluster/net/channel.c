@@ -54,7 +54,8 @@ static void enter(grpc_channel *channel, grpc_connectivity_state state)
     grpc_call *next;
 
     channel->state = state;
-    for (grpc_call *c = TAILQ_FIRST(&channel->waiting); c != NULL; c = next) {
+    for (grpc_call *c = TAILQ_FIRST(&channel->waiting); c != nullptr;
+         c = next) {
         next = TAILQ_NEXT(c, in_list);
         route(channel, c);
     }
@@ -73,7 +74,7 @@ static void end_handshake(void *context)
     grpc_channel *channel = context;
     grpc_server *server = server_at(channel->target, channel->port);
 
-    if (server == NULL || !channel->process->is_alive) {
+    if (server == nullptr || !channel->process->is_alive) {
         fail_attempt(channel);
     } else if (!server_is_responsive(server)) {
         later(channel, send_handshake, RETRANSMIT_NS / 4);
@@ -167,7 +168,7 @@ grpc_channel *grpc_channel_create(const char *target,
     assert(creds == grpc_insecure_credentials_create());
     assert(strncmp(target, "ipv4:", strlen("ipv4:")) == 0);
     channel->target = machine_at(target + strlen("ipv4:"));
-    channel->port = (int)strtol(strrchr(target, ':') + 1, NULL, 10);
+    channel->port = (int)strtol(strrchr(target, ':') + 1, nullptr, 10);
     channel->attempt_ns = time_arg_ns(args, GRPC_ARG_MIN_RECONNECT_BACKOFF_MS);
     channel->backoff_ns_min =
         time_arg_ns(args, GRPC_ARG_INITIAL_RECONNECT_BACKOFF_MS);
@@ -189,7 +190,7 @@ void grpc_channel_destroy(grpc_channel *channel)
 {
     timer_cancel(&channel->timer);
     enter(channel, GRPC_CHANNEL_SHUTDOWN);
-    if (channel->connection != NULL) {
+    if (channel->connection != nullptr) {
         channel->connection->is_draining = true;
         connection_note_end_of_call(&channel->connection->ends[CLIENT]);
     }

@@ -38,7 +38,7 @@ static void set_timer(struct endpoint *from)
 {
     const struct packet *first = STAILQ_FIRST(&from->sent);
 
-    if (first == NULL) {
+    if (first == nullptr) {
         timer_cancel(&from->timer);
     } else {
         timer_set(&from->timer, first->arrives_ns != NEVER
@@ -79,7 +79,7 @@ static void drop_packets(struct endpoint *from, int64_t limit_ns)
     struct packet *packet = STAILQ_FIRST(&from->sent);
 
     STAILQ_INIT(&from->sent);
-    while (packet != NULL) {
+    while (packet != nullptr) {
         struct packet *next = STAILQ_NEXT(packet, link);
 
         if (packet->arrives_ns < limit_ns) {
@@ -117,7 +117,7 @@ void endpoint_close(struct endpoint *end, const char *reason)
     while (!TAILQ_EMPTY(&end->calls)) {
         call_fail(TAILQ_FIRST(&end->calls), reason);
     }
-    if (end->tcp != NULL) {
+    if (end->tcp != nullptr) {
         tcp_note_end(end->tcp);
     }
     thread_wake_all(&end->connection->changed);
@@ -157,10 +157,11 @@ static void on_timer(void *context)
     }
     STAILQ_REMOVE_HEAD(&from->sent, link);
     set_timer(from);
-    if ((packet->exchange == NULL && !packet->has_message) || to->is_closed) {
+    if ((packet->exchange == nullptr && !packet->has_message) ||
+        to->is_closed) {
         packet_free(packet);
         endpoint_close(to, "Socket closed");
-    } else if (packet->exchange == NULL) {
+    } else if (packet->exchange == nullptr) {
         tcp_deliver(to->tcp, packet);
     } else {
         call_receive(&packet->exchange->calls[to->side], packet);
@@ -252,7 +253,7 @@ unsigned network_reset(const struct process *process,
             struct endpoint *end = &connection->ends[side];
 
             if (end->process == process && !end->is_closed &&
-                (other == NULL ||
+                (other == nullptr ||
                  endpoint_peer(end)->process->machine == other)) {
                 endpoint_close(end, "Connection reset by peer");
                 n++;

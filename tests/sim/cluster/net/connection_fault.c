@@ -38,11 +38,11 @@ struct connection *connection_pick(const struct process *process,
                                    unsigned kinds,
                                    struct rng *rng)
 {
-    struct connection *chosen = NULL;
+    struct connection *chosen = nullptr;
     uint64_t n = 0;
 
     for (struct connection *connection = connections_first();
-         connection != NULL; connection = LIST_NEXT(connection, link)) {
+         connection != nullptr; connection = LIST_NEXT(connection, link)) {
         if (suits(connection, process, kinds) && rng_one_in(rng, ++n)) {
             chosen = connection;
         }
@@ -97,7 +97,7 @@ void connection_remove_fault(struct connection *connection)
 void connections_end_all_faults(void)
 {
     for (struct connection *connection = connections_first();
-         connection != NULL; connection = LIST_NEXT(connection, link)) {
+         connection != nullptr; connection = LIST_NEXT(connection, link)) {
         if (connection->fault.state == FAULT_ACTIVE) {
             connection_remove_fault(connection);
         }

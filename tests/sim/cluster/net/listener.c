@@ -42,7 +42,7 @@ struct listener {
 REPLACE(getsockname);
 REPLACE(syscall);
 
-static const struct pollable_type listener_type = { NULL, NULL };
+static const struct pollable_type listener_type = { nullptr, nullptr };
 
 static void fill_address(const struct machine *machine,
                          int port,
@@ -107,7 +107,7 @@ static struct tcp *take(struct listener *listener, struct pending *pending)
 
     TAILQ_REMOVE(&listener->backlog, pending, link);
     free(pending);
-    tcp->pollable.poller = NULL;
+    tcp->pollable.poller = nullptr;
     return tcp;
 }
 
@@ -130,7 +130,7 @@ long sim_syscall(long number, ...)
     size = va_arg(args, socklen_t *);
     va_end(args);
     pending = find_ready(listener);
-    if (pending == NULL) {
+    if (pending == nullptr) {
         errno = EAGAIN;
         return -1;
     }
@@ -164,7 +164,8 @@ static void accept_one(const struct listener *listener)
     int fd;
 
     memcpy(&accept_in_image, &symbol, sizeof symbol);
-    fd = accept_in_image(listener->pollable.fd, NULL, NULL, SOCK_NONBLOCK);
+    fd =
+        accept_in_image(listener->pollable.fd, nullptr, nullptr, SOCK_NONBLOCK);
     if (fd >= 0) {
         tcp_ignore(pollable_get(fd, &tcp_type));
     }
@@ -175,7 +176,7 @@ static void close_listener(struct listener *listener)
     struct pending *next;
 
     for (struct pending *pending = TAILQ_FIRST(&listener->backlog);
-         pending != NULL; pending = next) {
+         pending != nullptr; pending = next) {
         next = TAILQ_NEXT(pending, link);
         pollable_free(&take(listener, pending)->pollable);
     }
@@ -189,11 +190,11 @@ static void run(void *context)
     while (!listener->is_stopping) {
         const struct pending *oldest = TAILQ_FIRST(&listener->backlog);
 
-        if (find_ready(listener) != NULL) {
+        if (find_ready(listener) != nullptr) {
             accept_one(listener);
         } else {
             (void)thread_wait(&listener->changed,
-                              oldest != NULL ? oldest->ready_ns : NEVER);
+                              oldest != nullptr ? oldest->ready_ns : NEVER);
         }
     }
     close_listener(listener);

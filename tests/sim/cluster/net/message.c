@@ -23,7 +23,7 @@ void message_note(const struct message *message)
     if (is_traced(TRACE_MESSAGES)) {
         message_trace(message);
     }
-    if (observer != NULL && message->from->side == CLIENT &&
+    if (observer != nullptr && message->from->side == CLIENT &&
         message->has_bytes) {
         observer(message->from->process->machine, message->method, bytes, size);
     }
@@ -47,7 +47,7 @@ static void note_method(struct tcp *tcp, const char *text)
     } else if (*text != '\0') {
         assert(strlen(text) < METHOD_SIZE);
         memcpy(tcp->method, text, strlen(text) + 1);
-        if (server != NULL) {
+        if (server != nullptr) {
             memcpy(server->method, tcp->method, METHOD_SIZE);
         }
     }
@@ -72,9 +72,9 @@ void network_note_express(int fd,
     if (tcp->method[0] == '\0') {
         return; /* the server has just accepted it */
     }
-    bytes = message != NULL ? slice_join(message) : grpc_empty_slice();
+    bytes = message != nullptr ? slice_join(message) : grpc_empty_slice();
     message_note(&(struct message){ tcp->end, connection->number, tcp->method,
-                                    message != NULL, bytes, status,
+                                    message != nullptr, bytes, status,
                                     grpc_slice_from_static_string(text) });
     grpc_slice_unref(bytes);
 }

@@ -39,9 +39,9 @@ int message_error(const struct message *sent)
     const struct rpc_method *method =
         GRPC_SLICE_LENGTH(sent->bytes) >= 2 && bytes[0] == FIRST_INTEGER
             ? find_method(sent)
-            : NULL;
+            : nullptr;
 
-    return method != NULL && method->reply_type != NULL &&
+    return method != nullptr && method->reply_type != nullptr &&
                    strcmp(method->reply_type->fields[0].name, "error") == 0
                ? bytes[1]
                : 0;
@@ -144,21 +144,21 @@ void message_trace(const struct message *sent)
 {
     const struct connection *connection = sent->from->connection;
     const struct rpc_method *method =
-        sent->has_bytes ? find_method(sent) : NULL;
+        sent->has_bytes ? find_method(sent) : nullptr;
     bool is_request = sent->from->side == CLIENT;
-    ProtobufCMessage *message = NULL;
+    ProtobufCMessage *message = nullptr;
     char text[TEXT_MAX + 1] = "";
     FILE *file = fmemopen(text, TEXT_MAX, "w");
 
-    assert(file != NULL);
-    if (method != NULL && method->request_type != NULL) {
+    assert(file != nullptr);
+    if (method != nullptr && method->request_type != nullptr) {
         message = protobuf_c_message_unpack(
-            is_request ? method->request_type : method->reply_type, NULL,
+            is_request ? method->request_type : method->reply_type, nullptr,
             GRPC_SLICE_LENGTH(sent->bytes), GRPC_SLICE_START_PTR(sent->bytes));
     }
-    if (message != NULL) {
+    if (message != nullptr) {
         print_message(file, message);
-        protobuf_c_message_free_unpacked(message, NULL);
+        protobuf_c_message_free_unpacked(message, nullptr);
     } else if (sent->status != GRPC_STATUS_OK) {
         (void)fprintf(file, "status %d %.*s", sent->status,
                       (int)GRPC_SLICE_LENGTH(sent->details),

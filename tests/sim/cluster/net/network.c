@@ -47,7 +47,7 @@ int64_t network_transit_ns(const struct machine *from,
         latency_ns = choose_scale("net.latency_us", 20, 3000) * MICROSECOND;
         bytes_per_us = choose_scale("net.mb_per_s", 50, 2000);
     }
-    if (to == NULL || !from->is_on || !to->is_on) {
+    if (to == nullptr || !from->is_on || !to->is_on) {
         return NEVER;
     }
     if (from == to) {
@@ -56,8 +56,8 @@ int64_t network_transit_ns(const struct machine *from,
     ns = latency_ns + (int64_t)rng_below(&rng, latency_ns) +
          (int64_t)size * MICROSECOND / bytes_per_us;
     LIST_FOREACH (fault, &faults, link) {
-        if ((fault->from != NULL && fault->from != from) ||
-            (fault->to != NULL && fault->to != to) ||
+        if ((fault->from != nullptr && fault->from != from) ||
+            (fault->to != nullptr && fault->to != to) ||
             (fault->spares_small && size <= SMALL_SIZE)) {
             continue;
         }

@@ -46,7 +46,7 @@ void *pollable_new(const struct pollable_type *type,
     struct pollable *pollable = sim_alloc(size);
     int i = 0;
 
-    while (table[i] != NULL) {
+    while (table[i] != nullptr) {
         if (++i == POLLABLES_MAX) {
             sim_fail("leak of descriptors", "%s opens a socket", process->name);
         }
@@ -62,20 +62,20 @@ void *pollable_new(const struct pollable_type *type,
 
 static void leave_epoll(struct pollable *pollable)
 {
-    if (pollable->epoll != NULL) {
+    if (pollable->epoll != nullptr) {
         TAILQ_REMOVE(&pollable->epoll->members, pollable, in_epoll);
-        pollable->epoll = NULL;
+        pollable->epoll = nullptr;
     }
 }
 
 void pollable_free(struct pollable *pollable)
 {
-    pollable->poller = NULL;
+    pollable->poller = nullptr;
     leave_epoll(pollable);
-    if (pollable->type->close != NULL) {
+    if (pollable->type->close != nullptr) {
         pollable->type->close(pollable);
     }
-    table[pollable->fd - SOCKET_FD_MIN] = NULL;
+    table[pollable->fd - SOCKET_FD_MIN] = nullptr;
     free(pollable);
 }
 
@@ -84,17 +84,17 @@ static struct pollable *find(int fd)
     struct pollable *pollable =
         fd >= SOCKET_FD_MIN && fd - SOCKET_FD_MIN < n_used
             ? table[fd - SOCKET_FD_MIN]
-            : NULL;
+            : nullptr;
 
-    return pollable != NULL && pollable->process == process_self() ? pollable
-                                                                   : NULL;
+    return pollable != nullptr && pollable->process == process_self() ? pollable
+                                                                      : nullptr;
 }
 
 void *pollable_get(int fd, const struct pollable_type *type)
 {
     struct pollable *pollable = find(fd);
 
-    if (pollable == NULL || (type != NULL && pollable->type != type)) {
+    if (pollable == nullptr || (type != nullptr && pollable->type != type)) {
         report_stack();
         sim_fail("bad descriptor", "%d is not open, or is of another type", fd);
     }
@@ -103,9 +103,9 @@ void *pollable_get(int fd, const struct pollable_type *type)
 
 int socket_close(int fd)
 {
-    struct pollable *pollable = pollable_get(fd, NULL);
+    struct pollable *pollable = pollable_get(fd, nullptr);
 
-    if (pollable->poller != NULL) {
+    if (pollable->poller != nullptr) {
         report_stack();
         sim_fail("bad descriptor", "%d is closed while a thread polls it", fd);
     }
@@ -117,7 +117,7 @@ int socket_fstat(int fd, struct stat64 *ret_status)
 {
     const struct pollable *pollable = find(fd);
 
-    if (pollable == NULL) {
+    if (pollable == nullptr) {
         errno = EBADF;
         return -1;
     }
@@ -131,7 +131,7 @@ unsigned pollables_count(const struct process *process)
     unsigned n = 0;
 
     for (int i = 0; i < n_used; i++) {
-        n += table[i] != NULL && table[i]->process == process;
+        n += table[i] != nullptr && table[i]->process == process;
     }
     return n;
 }
@@ -139,7 +139,7 @@ unsigned pollables_count(const struct process *process)
 void pollables_end_process(const struct process *process)
 {
     for (int i = 0; i < n_used; i++) {
-        if (table[i] != NULL && table[i]->process == process) {
+        if (table[i] != nullptr && table[i]->process == process) {
             pollable_free(table[i]);
         }
     }
@@ -149,17 +149,17 @@ void pollables_end_process(const struct process *process)
 
 static short events_of(const struct pollable *pollable, unsigned wanted)
 {
-    return (short)(pollable->type->events != NULL
+    return (short)(pollable->type->events != nullptr
                        ? pollable->type->events(pollable) & (wanted | POLLHUP)
                        : 0);
 }
 
 void pollable_notify(const struct pollable *pollable)
 {
-    if (pollable->poller != NULL) {
+    if (pollable->poller != nullptr) {
         thread_wake_all(pollable->poller);
     }
-    if (pollable->epoll != NULL &&
+    if (pollable->epoll != nullptr &&
         events_of(pollable, pollable->watched.events) != 0) {
         thread_wake_all(&pollable->epoll->waiters);
     }
@@ -176,7 +176,7 @@ static int count_ready(struct pollfd *fds, nfds_t n)
 
     for (nfds_t i = 0; i < n; i++) {
         fds[i].revents =
-            events_of(pollable_get(fds[i].fd, NULL), fds[i].events);
+            events_of(pollable_get(fds[i].fd, nullptr), fds[i].events);
         n_ready += fds[i].revents != 0;
     }
     return n_ready;
@@ -187,9 +187,9 @@ static void set_poller(const struct pollfd *fds,
                        struct wait_queue *poller)
 {
     for (nfds_t i = 0; i < n; i++) {
-        struct pollable *pollable = pollable_get(fds[i].fd, NULL);
+        struct pollable *pollable = pollable_get(fds[i].fd, nullptr);
 
-        assert((pollable->poller == NULL) != (poller == NULL));
+        assert((pollable->poller == nullptr) != (poller == nullptr));
         pollable->poller = poller;
     }
 }
@@ -197,14 +197,14 @@ static void set_poller(const struct pollfd *fds,
 int sockets_poll(struct pollfd *fds, nfds_t n, int ms)
 {
     int64_t until_ns = limit_ns(ms);
-    struct wait_queue poller = { NULL };
+    struct wait_queue poller = { nullptr };
     int n_ready;
 
     thread_point(POINT_LOCK);
     while ((n_ready = count_ready(fds, n)) == 0 && now_ns() < until_ns) {
         set_poller(fds, n, &poller);
         (void)thread_wait(&poller, until_ns);
-        set_poller(fds, n, NULL);
+        set_poller(fds, n, nullptr);
     }
     return n_ready;
 }
@@ -221,7 +221,7 @@ static void close_epoll(struct pollable *pollable)
     }
 }
 
-static const struct pollable_type epoll_type = { NULL, close_epoll };
+static const struct pollable_type epoll_type = { nullptr, close_epoll };
 
 int sim_epoll_create1(int flags)
 {
@@ -236,9 +236,9 @@ int sim_epoll_create1(int flags)
 int sim_epoll_ctl(int epoll_fd, int op, int fd, struct epoll_event *event)
 {
     struct epoll *epoll = pollable_get(epoll_fd, &epoll_type);
-    struct pollable *member = pollable_get(fd, NULL);
+    struct pollable *member = pollable_get(fd, nullptr);
 
-    assert(member->epoll == (op == EPOLL_CTL_ADD ? NULL : epoll));
+    assert(member->epoll == (op == EPOLL_CTL_ADD ? nullptr : epoll));
     leave_epoll(member);
     if (op != EPOLL_CTL_DEL) {
         assert((event->events & ~(EPOLLIN | EPOLLOUT)) == 0);
@@ -259,7 +259,7 @@ static int collect(struct epoll *epoll, struct epoll_event *ret_events, int max)
     int n = 0;
 
     for (struct pollable *member = TAILQ_FIRST(&epoll->members);
-         member != NULL && n < max; member = next) {
+         member != nullptr && n < max; member = next) {
         uint32_t events = (uint32_t)events_of(member, member->watched.events);
 
         next = TAILQ_NEXT(member, in_epoll);
@@ -294,7 +294,7 @@ static short counter_events(const struct pollable *pollable)
     return ((const struct counter *)pollable)->n > 0 ? POLLIN : 0;
 }
 
-static const struct pollable_type counter_type = { counter_events, NULL };
+static const struct pollable_type counter_type = { counter_events, nullptr };
 
 int sim_eventfd(unsigned count, int flags)
 {

@@ -100,7 +100,7 @@ grpc_completion_queue *grpc_completion_queue_create_for_next(void *reserved)
 {
     grpc_completion_queue *cq = sim_alloc(sizeof *cq);
 
-    assert(reserved == NULL);
+    assert(reserved == nullptr);
     STAILQ_INIT(&cq->events);
     return cq;
 }
@@ -109,7 +109,7 @@ const grpc_completion_queue_factory *grpc_completion_queue_factory_lookup(
     const grpc_completion_queue_attributes *attributes)
 {
     (void)attributes;
-    return NULL;
+    return nullptr;
 }
 
 grpc_completion_queue *grpc_completion_queue_create(
@@ -117,7 +117,8 @@ grpc_completion_queue *grpc_completion_queue_create(
     const grpc_completion_queue_attributes *attributes,
     void *reserved)
 {
-    assert(factory == NULL && attributes->cq_completion_type == GRPC_CQ_NEXT);
+    assert(factory == nullptr &&
+           attributes->cq_completion_type == GRPC_CQ_NEXT);
     return grpc_completion_queue_create_for_next(reserved);
 }
 
@@ -131,7 +132,7 @@ void queue_post(grpc_completion_queue *cq, void *tag, bool is_ok)
 {
     struct event *event = malloc(sizeof *event);
 
-    assert(event != NULL);
+    assert(event != nullptr);
     event->value = (grpc_event){ GRPC_OP_COMPLETE, is_ok, tag };
     STAILQ_INSERT_TAIL(&cq->events, event, link);
     thread_wake_all(&cq->waiters);
@@ -145,9 +146,9 @@ grpc_event grpc_completion_queue_next(grpc_completion_queue *cq,
     struct event *event;
     grpc_event value;
 
-    assert(reserved == NULL);
+    assert(reserved == nullptr);
     thread_point(POINT_LOCK);
-    while ((event = STAILQ_FIRST(&cq->events)) == NULL) {
+    while ((event = STAILQ_FIRST(&cq->events)) == nullptr) {
         if (cq->is_shut_down && cq->n_expected == 0) {
             return (grpc_event){ .type = GRPC_QUEUE_SHUTDOWN };
         }

@@ -54,15 +54,16 @@ static grpc_server *servers[N_BUCKETS]; /* by the number of the machine */
 
 grpc_server *server_at(const struct machine *machine, int port)
 {
-    for (grpc_server *server =
-             machine != NULL ? servers[machine->number % N_BUCKETS] : NULL;
-         server != NULL; server = server->next) {
+    for (grpc_server *server = machine != nullptr
+                                   ? servers[machine->number % N_BUCKETS]
+                                   : nullptr;
+         server != nullptr; server = server->next) {
         if (server->port == port && server->process->machine == machine &&
             server->process->is_alive && server->state <= SERVER_STARTED) {
             return server;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 const struct process *server_process(const grpc_server *server)
@@ -106,20 +107,20 @@ static void answer_request(struct method *method, grpc_call *call)
 
     method->requests = request->next;
     *request->ret_call = call;
-    if (call != NULL) {
+    if (call != nullptr) {
         call->cq = request->call_cq;
         *request->ret_deadline =
             deadline_from_ns(call->process, call->exchange->deadline_ns);
         call_read_metadata(call, request->ret_metadata);
-        if (request->ret_message != NULL) {
+        if (request->ret_message != nullptr) {
             *request->ret_message = call_read_message(call);
         }
-        if (request->ret_method != NULL) {
+        if (request->ret_method != nullptr) {
             *request->ret_method =
                 grpc_slice_from_copied_string(call->exchange->method);
         }
     }
-    queue_post(request->cq, request->tag, call != NULL);
+    queue_post(request->cq, request->tag, call != nullptr);
     free(request);
 }
 
@@ -128,8 +129,8 @@ static void match(const grpc_server *server, struct method *method)
     bool is_stopping = server->state >= SERVER_STOPPING;
     grpc_call *call;
 
-    while ((call = STAILQ_FIRST(&method->backlog)) != NULL &&
-           (is_stopping || method->requests != NULL)) {
+    while ((call = STAILQ_FIRST(&method->backlog)) != nullptr &&
+           (is_stopping || method->requests != nullptr)) {
         STAILQ_REMOVE_HEAD(&method->backlog, in_backlog);
         if (is_stopping || call->is_over) {
             call_abort(call, GRPC_STATUS_UNAVAILABLE);
@@ -138,8 +139,8 @@ static void match(const grpc_server *server, struct method *method)
             answer_request(method, call);
         }
     }
-    while (is_stopping && method->requests != NULL) {
-        answer_request(method, NULL);
+    while (is_stopping && method->requests != nullptr) {
+        answer_request(method, nullptr);
     }
 }
 
@@ -177,7 +178,7 @@ static grpc_call_error add_request(const grpc_server *server,
 {
     struct request *request = malloc(sizeof *request);
 
-    assert(request != NULL);
+    assert(request != nullptr);
     queue_expect(wanted.cq);
     *request = wanted;
     request->next = method->requests;
@@ -199,9 +200,10 @@ grpc_call_error grpc_server_request_registered_call(
     void *tag_new)
 {
     return add_request(server, registered_method,
-                       (struct request){ call, deadline, NULL, request_metadata,
-                                         optional_payload, cq_bound_to_call,
-                                         cq_for_notification, tag_new, NULL });
+                       (struct request){ call, deadline, nullptr,
+                                         request_metadata, optional_payload,
+                                         cq_bound_to_call, cq_for_notification,
+                                         tag_new, nullptr });
 }
 
 grpc_call_error grpc_server_request_call(
@@ -213,11 +215,11 @@ grpc_call_error grpc_server_request_call(
     grpc_completion_queue *cq_for_notification,
     void *tag_new)
 {
-    return add_request(server, server->unknown,
-                       (struct request){ call, &details->deadline,
-                                         &details->method, request_metadata,
-                                         NULL, cq_bound_to_call,
-                                         cq_for_notification, tag_new, NULL });
+    return add_request(
+        server, server->unknown,
+        (struct request){ call, &details->deadline, &details->method,
+                          request_metadata, nullptr, cq_bound_to_call,
+                          cq_for_notification, tag_new, nullptr });
 }
 /* NOLINTEND(readability-function-size) */
 
@@ -250,7 +252,7 @@ grpc_server *grpc_server_create(const grpc_channel_args *args, void *reserved)
 
     (void)args, (void)reserved;
     server->process = process_self();
-    server->unknown = add_method(server, NULL);
+    server->unknown = add_method(server, nullptr);
     server->next = servers[server->process->machine->number % N_BUCKETS];
     servers[server->process->machine->number % N_BUCKETS] = server;
     return server;
@@ -264,7 +266,7 @@ void *grpc_server_register_method(
     uint32_t flags)
 {
     (void)payload_handling;
-    assert(host == NULL && flags == 0);
+    assert(host == nullptr && flags == 0);
     return add_method(server, sim_format("%s", method));
 }
 
@@ -291,11 +293,11 @@ int grpc_server_add_http2_port(grpc_server *server,
                                const char *addr,
                                grpc_server_credentials *creds)
 {
-    int port = (int)strtol(strrchr(addr, ':') + 1, NULL, 10);
+    int port = (int)strtol(strrchr(addr, ':') + 1, nullptr, 10);
 
     assert(creds == grpc_insecure_server_credentials_create());
     assert(machine_at(addr) == server->process->machine);
-    assert(server_at(server->process->machine, port) == NULL);
+    assert(server_at(server->process->machine, port) == nullptr);
     server->port = port;
     server->listener = listener_new(port);
     return port;
@@ -324,10 +326,10 @@ void grpc_server_shutdown_and_notify(grpc_server *server,
     queue_expect(cq);
     server->state = SERVER_STOPPING;
     listener_stop(server->listener);
-    server->listener = NULL;
+    server->listener = nullptr;
     server->stopped_cq = cq;
     server->stopped_tag = tag;
-    for (struct method *m = server->methods; m != NULL; m = m->next) {
+    for (struct method *m = server->methods; m != nullptr; m = m->next) {
         match(server, m);
     }
     server_check_shutdown(server);

@@ -23,16 +23,16 @@ struct grpc_slice_refcount {
 
 grpc_slice grpc_empty_slice(void)
 {
-    return (grpc_slice){ .refcount = NULL };
+    return (grpc_slice){ .refcount = nullptr };
 }
 
 grpc_slice grpc_slice_malloc(size_t length)
 {
     struct grpc_slice_refcount *count = malloc(sizeof *count + length);
 
-    assert(count != NULL);
+    assert(count != nullptr);
     count->n = 1;
-    count->destroy = NULL;
+    count->destroy = nullptr;
     return (grpc_slice){ .refcount = count,
                          .data.refcounted = { length, count->bytes } };
 }
@@ -67,7 +67,8 @@ grpc_slice grpc_slice_from_static_string(const char *source)
 
 grpc_slice grpc_slice_sub_no_ref(grpc_slice s, size_t begin, size_t end)
 {
-    assert(s.refcount != NULL && begin <= end && end <= GRPC_SLICE_LENGTH(s));
+    assert(s.refcount != nullptr && begin <= end &&
+           end <= GRPC_SLICE_LENGTH(s));
     s.data.refcounted.bytes += begin;
     s.data.refcounted.length = end - begin;
     return s;
@@ -102,8 +103,8 @@ int grpc_slice_str_cmp(grpc_slice a, const char *b)
 
 void grpc_slice_unref(grpc_slice s)
 {
-    if (s.refcount != NULL && --s.refcount->n == 0) {
-        if (s.refcount->destroy != NULL) {
+    if (s.refcount != nullptr && --s.refcount->n == 0) {
+        if (s.refcount->destroy != nullptr) {
             s.refcount->destroy(s.refcount->context);
         }
         free(s.refcount);
@@ -116,7 +117,7 @@ grpc_byte_buffer *grpc_raw_byte_buffer_create(grpc_slice *slices,
     grpc_byte_buffer *bytes = malloc(sizeof *bytes);
     grpc_slice_buffer *list;
 
-    assert(bytes != NULL && nslices <= GRPC_SLICE_BUFFER_INLINE_ELEMENTS);
+    assert(bytes != nullptr && nslices <= GRPC_SLICE_BUFFER_INLINE_ELEMENTS);
     bytes->type = GRPC_BB_RAW;
     bytes->data.raw.compression = GRPC_COMPRESS_NONE;
     list = &bytes->data.raw.slice_buffer;
@@ -126,7 +127,7 @@ grpc_byte_buffer *grpc_raw_byte_buffer_create(grpc_slice *slices,
     for (size_t i = 0; i < nslices; i++) {
         list->slices[i] = slices[i];
         list->length += GRPC_SLICE_LENGTH(slices[i]);
-        if (slices[i].refcount != NULL) {
+        if (slices[i].refcount != nullptr) {
             slices[i].refcount->n++;
         }
     }
@@ -146,7 +147,8 @@ size_t grpc_byte_buffer_length(grpc_byte_buffer *bb)
 
 void grpc_byte_buffer_destroy(grpc_byte_buffer *bb)
 {
-    for (size_t i = 0; bb != NULL && i < bb->data.raw.slice_buffer.count; i++) {
+    for (size_t i = 0; bb != nullptr && i < bb->data.raw.slice_buffer.count;
+         i++) {
         grpc_slice_unref(bb->data.raw.slice_buffer.slices[i]);
     }
     free(bb);
@@ -203,5 +205,5 @@ grpc_slice grpc_byte_buffer_reader_readall(grpc_byte_buffer_reader *reader)
 
 void grpc_byte_buffer_reader_destroy(grpc_byte_buffer_reader *reader)
 {
-    reader->buffer_in = NULL;
+    reader->buffer_in = nullptr;
 }

@@ -100,7 +100,7 @@ int sim_getsockopt(int fd, int level, int name, void *ret_value, socklen_t *n)
     *(struct tcp_info *)ret_value = (struct tcp_info){
         .tcpi_state = (uint8_t)tcp->state,
         .tcpi_rtt = (uint32_t)(tcp->round_trip_ns / MICROSECOND),
-        .tcpi_total_retrans = tcp->end != NULL ? tcp->end->n_retransmits : 0,
+        .tcpi_total_retrans = tcp->end != nullptr ? tcp->end->n_retransmits : 0,
     };
     *n = sizeof(struct tcp_info);
     return 0;

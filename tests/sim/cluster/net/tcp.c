@@ -115,7 +115,7 @@ size_t tcp_count_unacknowledged(const struct tcp *tcp)
     size_t n = now_ns() < tcp->acknowledged_ns ? tcp->last_size : 0;
     const struct packet *packet;
 
-    if (tcp->end != NULL) {
+    if (tcp->end != nullptr) {
         STAILQ_FOREACH (packet, &tcp->end->sent, link) {
             n += GRPC_SLICE_LENGTH(packet->message);
         }
@@ -170,7 +170,7 @@ ssize_t tcp_send(struct tcp *tcp, const struct iovec *parts, size_t n_parts)
     grpc_slice slice;
 
     if (tcp->state == TCP_CLOSE) {
-        return tcp->end != NULL ? -EPIPE : -ECONNREFUSED;
+        return tcp->end != nullptr ? -EPIPE : -ECONNREFUSED;
     }
     if (tcp->state == TCP_SYN_SENT || !has_room(tcp)) {
         return -EAGAIN;
@@ -203,13 +203,13 @@ static void consume(struct tcp *tcp, size_t size)
     struct packet *first;
 
     tcp->n_read += size;
-    while ((first = STAILQ_FIRST(&tcp->inbox)) != NULL &&
+    while ((first = STAILQ_FIRST(&tcp->inbox)) != nullptr &&
            tcp->n_read >= GRPC_SLICE_LENGTH(first->message)) {
         tcp->n_read -= GRPC_SLICE_LENGTH(first->message);
         STAILQ_REMOVE_HEAD(&tcp->inbox, link);
         packet_free(first);
     }
-    if (peer != NULL) {
+    if (peer != nullptr) {
         bool had_room = has_room(peer);
 
         assert(size <= peer->n_queued);
@@ -232,7 +232,7 @@ void tcp_deliver(struct tcp *tcp, struct packet *packet)
 {
     struct tcp *peer = peer_socket(tcp);
 
-    if (peer != NULL && peer->state == TCP_ESTABLISHED) {
+    if (peer != nullptr && peer->state == TCP_ESTABLISHED) {
         note_arrival(peer, packet);
     }
     tcp->received_ns = now_ns();
@@ -252,7 +252,7 @@ ssize_t tcp_receive(struct tcp *tcp, void *ret_bytes, size_t size, bool peeks)
         return tcp->state == TCP_CLOSE ? 0 : -EAGAIN;
     }
     for (const struct packet *packet = STAILQ_FIRST(&tcp->inbox);
-         packet != NULL && at < size; packet = STAILQ_NEXT(packet, link)) {
+         packet != nullptr && at < size; packet = STAILQ_NEXT(packet, link)) {
         size_t n = MIN(GRPC_SLICE_LENGTH(packet->message) - skipped, size - at);
 
         memcpy((char *)ret_bytes + at,
@@ -297,7 +297,7 @@ static void end_handshake(void *context)
     struct connection *connection;
     struct tcp *accepted;
 
-    if (server == NULL) {
+    if (server == nullptr) {
         tcp_note_end(tcp);
         return;
     }
@@ -328,7 +328,7 @@ static void send_handshake(void *context)
 
 void tcp_connect(struct tcp *tcp)
 {
-    assert(tcp->state == TCP_CLOSE && tcp->end == NULL);
+    assert(tcp->state == TCP_CLOSE && tcp->end == nullptr);
     tcp->state = TCP_SYN_SENT;
     send_handshake(tcp);
 }
@@ -345,7 +345,7 @@ void tcp_note_end(struct tcp *tcp)
 
 void tcp_shut_down(struct tcp *tcp)
 {
-    if (tcp->end != NULL) {
+    if (tcp->end != nullptr) {
         endpoint_close(tcp->end, "Socket shut down");
     }
 }
@@ -364,9 +364,9 @@ static void close_tcp(struct pollable *pollable)
     struct tcp *tcp = (struct tcp *)pollable;
 
     timer_cancel(&tcp->timer);
-    if (tcp->end != NULL) {
+    if (tcp->end != nullptr) {
         discard_input(tcp);
-        tcp->end->tcp = NULL;
+        tcp->end->tcp = nullptr;
         endpoint_close(tcp->end, "Descriptor closed");
     }
 }

@@ -35,11 +35,12 @@ void branch_run(const char *name,
                 const char *(*run)(void *context),
                 void *context)
 {
-    struct result *result = mmap(NULL, sizeof *result, PROT_READ | PROT_WRITE,
-                                 MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+    struct result *result =
+        mmap(nullptr, sizeof *result, PROT_READ | PROT_WRITE,
+             MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     pid_t pid;
 
-    assert(result != MAP_FAILED && process_self() == NULL);
+    assert(result != MAP_FAILED && process_self() == nullptr);
     trace(TRACE_STEPS, "branch: %s", name);
     (void)fflush(stdout);
     pid = fork();

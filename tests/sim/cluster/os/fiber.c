@@ -55,11 +55,11 @@ struct fiber *fiber_new(void (*run)(void))
 {
     struct fiber *fiber = free_fibers;
 
-    if (fiber != NULL) {
+    if (fiber != nullptr) {
         free_fibers = fiber->next_free;
     } else {
         char *memory =
-            mmap(NULL, GUARD_SIZE + STACK_SIZE, PROT_READ | PROT_WRITE,
+            mmap(nullptr, GUARD_SIZE + STACK_SIZE, PROT_READ | PROT_WRITE,
                  MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
 
         assert(memory != MAP_FAILED);
@@ -89,7 +89,7 @@ void fiber_free(struct fiber *fiber)
 
 struct fiber *fiber_current(void)
 {
-    return current != &main_fiber ? current : NULL;
+    return current != &main_fiber ? current : nullptr;
 }
 
 static void finish_switch(void *sanitizer_state)
@@ -101,7 +101,7 @@ static void finish_switch(void *sanitizer_state)
 static void begin(void)
 {
     (void)_setjmp(current->start);
-    finish_switch(NULL);
+    finish_switch(nullptr);
     current->state = FIBER_STARTED;
     current->run();
     assert(false);
@@ -112,10 +112,10 @@ static void jump(void)
     static void (*plain_longjmp)(jmp_buf target, int value);
     static ucontext_t context;
 
-    if (plain_longjmp == NULL) {
+    if (plain_longjmp == nullptr) {
         void *symbol = dlsym(dlopen(LIBC_SO, RTLD_LAZY), "_longjmp");
 
-        assert(symbol != NULL);
+        assert(symbol != nullptr);
         memcpy(&plain_longjmp, &symbol, sizeof symbol);
     }
     if (current->state != FIBER_NEW) {
@@ -131,10 +131,10 @@ static void jump(void)
 
 void fiber_switch(struct fiber *to)
 {
-    void *sanitizer_state = NULL;
+    void *sanitizer_state = nullptr;
 
     previous = current;
-    current = to != NULL ? to : &main_fiber;
+    current = to != nullptr ? to : &main_fiber;
     __sanitizer_start_switch_fiber(&sanitizer_state, current->checked_stack,
                                    current->checked_size);
     if (_setjmp(previous->now) == 0) {

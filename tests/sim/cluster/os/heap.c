@@ -65,9 +65,10 @@ static struct heap_tag *tag_place(char *block)
 static struct heap_tag *tag_find(char *block)
 {
     struct heap_tag *tag =
-        IS_CHECKED && block != NULL ? tag_place(block) : NULL;
+        IS_CHECKED && block != nullptr ? tag_place(block) : nullptr;
 
-    return tag != NULL && tag->sealed == ((uintptr_t)block ^ SEAL) ? tag : NULL;
+    return tag != nullptr && tag->sealed == ((uintptr_t)block ^ SEAL) ? tag
+                                                                      : nullptr;
 }
 
 static char *block_of(const struct heap_tag *tag)
@@ -80,7 +81,7 @@ __attribute__((constructor)) static void choose_poison(void)
 {
     const char *tunables = getenv("GLIBC_TUNABLES");
 
-    if (tunables != NULL && strstr(tunables, "perturb") != NULL) {
+    if (tunables != nullptr && strstr(tunables, "perturb") != nullptr) {
         poison_byte = (uint8_t)~poison_byte;
     }
 }
@@ -101,7 +102,7 @@ static void *tag_add(char *block, size_t size, size_t n_set, const void *caller)
 {
     struct process *process = process_self();
 
-    if (IS_CHECKED && block != NULL && process != NULL) {
+    if (IS_CHECKED && block != nullptr && process != nullptr) {
         struct heap_tag *tag = tag_place(block);
 
         if (n_set < size) {
@@ -125,7 +126,7 @@ static size_t tag_remove(char *block)
 {
     struct heap_tag *tag = tag_find(block);
 
-    if (tag == NULL) {
+    if (tag == nullptr) {
         return 0;
     }
     tag->sealed = 0;
@@ -165,7 +166,7 @@ static void *allocate(void *caller, size_t size)
 static void *resize(void *block, size_t size, const void *caller)
 {
     const struct heap_tag *tag = tag_find(block);
-    size_t n_set = tag != NULL ? tag->size : malloc_usable_size(block);
+    size_t n_set = tag != nullptr ? tag->size : malloc_usable_size(block);
 
     return tag_add(realloc(block, padded(size)), size, n_set, caller);
 }
@@ -180,7 +181,7 @@ static char *copy_text(const char *text, size_t length, void *caller)
 {
     char *copy = allocate(caller, length + 1);
 
-    if (copy != NULL) {
+    if (copy != nullptr) {
         *(char *)mempcpy(copy, text, length) = '\0';
     }
     return copy;
@@ -237,7 +238,7 @@ ProtobufCMessage *sim_protobuf_c_message_unpack(
     ProtobufCAllocator tagging = { allocate, release, CALLER };
 
     return protobuf_c_message_unpack(
-        type, allocator != NULL ? allocator : &tagging, size, bytes);
+        type, allocator != nullptr ? allocator : &tagging, size, bytes);
 }
 
 /* -------------------------------------------------------------------- leaks */
@@ -254,11 +255,11 @@ static void follow(const char *bytes,
         uintptr_t word;
 
         memcpy(&word, bytes + at, sizeof word);
-        while (word != 0 && tag != NULL &&
+        while (word != 0 && tag != nullptr &&
                word - (uintptr_t)block_of(tag) > tag->size) {
             tag = LIST_NEXT(tag, link);
         }
-        if (word != 0 && tag != NULL) {
+        if (word != 0 && tag != nullptr) {
             LIST_REMOVE(tag, link);
             LIST_INSERT_HEAD(seen, tag, link);
         }
@@ -268,14 +269,14 @@ static void follow(const char *bytes,
 /* The oldest block often owns the others. */
 static void fail_leaks(const struct heap *lost)
 {
-    const void *caller = NULL;
+    const void *caller = nullptr;
     const struct heap_tag *tag;
     unsigned n = 0;
     size_t size = 0;
 
     LIST_FOREACH (tag, lost, link) {
         if (tag->caller != caller &&
-            (n < CALLERS_MAX || LIST_NEXT(tag, link) == NULL)) {
+            (n < CALLERS_MAX || LIST_NEXT(tag, link) == nullptr)) {
             caller = tag->caller;
             report_frame(caller);
         }
@@ -288,13 +289,13 @@ static void fail_leaks(const struct heap *lost)
 void heap_check_leaks(struct process *process)
 {
     static struct heap kept;
-    struct heap seen = { NULL };
+    struct heap seen = { nullptr };
     size_t size;
     const char *variables = image_variables(process->image, &size);
     struct heap_tag *tag;
 
     follow(variables, size, &process->heap, &seen);
-    while ((tag = LIST_FIRST(&seen)) != NULL) {
+    while ((tag = LIST_FIRST(&seen)) != nullptr) {
         LIST_REMOVE(tag, link);
         LIST_INSERT_HEAD(&kept, tag, link);
         follow(block_of(tag), tag->size, &process->heap, &seen);

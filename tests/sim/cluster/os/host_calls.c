@@ -26,13 +26,13 @@ mode_t sim_umask(mode_t mask)
 FILE *sim_setmntent(const char *path, const char *mode)
 {
     (void)path, (void)mode;
-    return NULL;
+    return nullptr;
 }
 
 struct passwd *sim_getpwnam(const char *name)
 {
     (void)name;
-    return NULL;
+    return nullptr;
 }
 
 int sim_inotify_init1(int flags)

@@ -55,15 +55,16 @@ static void read_segments(void)
 
 void image_init(const char *path, bool is_debugged)
 {
-    char *program = realpath("/proc/self/exe", NULL);
+    char *program = realpath("/proc/self/exe", nullptr);
     size_t size;
 
     original.path =
-        path != NULL ? path : sim_format("%s/libimage.so", dirname(program));
+        path != nullptr ? path : sim_format("%s/libimage.so", dirname(program));
     free(program);
     original.fd = open(original.path, O_RDONLY | O_CLOEXEC);
     size = (size_t)lseek(original.fd, 0, SEEK_END);
-    original.bytes = mmap(NULL, size, PROT_READ, MAP_PRIVATE, original.fd, 0);
+    original.bytes =
+        mmap(nullptr, size, PROT_READ, MAP_PRIVATE, original.fd, 0);
     if (original.bytes == MAP_FAILED) {
         sim_fail("image", "cannot read %s", original.path);
     }
@@ -73,7 +74,7 @@ void image_init(const char *path, bool is_debugged)
 #endif
     if (is_debugged) {
         original.copied_size = size;
-        original.code = NULL;
+        original.code = nullptr;
     }
 }
 
@@ -90,10 +91,10 @@ static struct image *find_unused(void)
     static unsigned n_copies;
     struct image *image = copies;
 
-    while (image != NULL && image->handle != NULL) {
+    while (image != nullptr && image->handle != nullptr) {
         image = image->next;
     }
-    if (image != NULL) {
+    if (image != nullptr) {
         if (image->is_sparse) {
             fill(image);
         }
@@ -101,7 +102,8 @@ static struct image *find_unused(void)
     }
     image = sim_alloc(sizeof *image);
     image->fd = memfd_create("image", MFD_CLOEXEC);
-    image->is_sparse = ++n_copies > WHOLE_COPIES_MAX && original.code != NULL;
+    image->is_sparse =
+        ++n_copies > WHOLE_COPIES_MAX && original.code != nullptr;
     image->path = sim_format("/proc/%d/fd/%d", getpid(), image->fd);
     fill(image);
     image->next = copies;
@@ -150,12 +152,12 @@ struct image *image_load(void)
     struct image *image = find_unused();
 
     image->handle = dlopen(image->path, RTLD_LAZY | RTLD_LOCAL);
-    if (image->handle == NULL) {
+    if (image->handle == nullptr) {
         sim_fail("image", "%s", dlerror());
     }
     if (image->is_sparse) {
         make_sparse(image);
-    } else if (original.code != NULL) {
+    } else if (original.code != nullptr) {
         share_code(image, original.code);
     }
     return image;
@@ -164,23 +166,24 @@ struct image *image_load(void)
 void image_unload(struct image *image)
 {
     (void)dlclose(image->handle);
-    assert(dlopen(image->path, RTLD_LAZY | RTLD_NOLOAD) == NULL);
-    image->handle = NULL;
+    assert(dlopen(image->path, RTLD_LAZY | RTLD_NOLOAD) == nullptr);
+    image->handle = nullptr;
 }
 
 const char *image_variables(const struct image *image, size_t *ret_size)
 {
-    struct link_map *map = NULL;
+    struct link_map *map = nullptr;
 
     (void)dlinfo(image->handle, RTLD_DI_LINKMAP, &map);
-    assert(map != NULL && original.data->p_vaddr % sizeof(void *) == 0);
+    assert(map != nullptr && original.data->p_vaddr % sizeof(void *) == 0);
     *ret_size = original.data->p_memsz;
     return (const char *)(map->l_addr + original.data->p_vaddr);
 }
 
 const char *image_original(const char *path)
 {
-    for (const struct image *copy = copies; copy != NULL; copy = copy->next) {
+    for (const struct image *copy = copies; copy != nullptr;
+         copy = copy->next) {
         if (strcmp(copy->path, path) == 0) {
             return original.path;
         }
@@ -190,8 +193,8 @@ const char *image_original(const char *path)
 
 void image_unload_all(void)
 {
-    for (struct image *copy = copies; copy != NULL; copy = copy->next) {
-        if (copy->handle != NULL) {
+    for (struct image *copy = copies; copy != nullptr; copy = copy->next) {
+        if (copy->handle != nullptr) {
             image_unload(copy);
         }
     }

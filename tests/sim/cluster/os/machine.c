@@ -60,11 +60,11 @@ struct machine *machine_at(const char *text)
     char *end;
 
     if (strncmp(text, PREFIX, strlen(PREFIX)) != 0) {
-        return NULL;
+        return nullptr;
     }
     number = strtoul(text + strlen(PREFIX), &end, 10) * PER_SUBNET;
-    number += strtoul(end + 1, NULL, 10);
-    return number <= n_machines ? machines[number] : NULL;
+    number += strtoul(end + 1, nullptr, 10);
+    return number <= n_machines ? machines[number] : nullptr;
 }
 
 void machine_cut_power(struct machine *machine)
@@ -127,7 +127,7 @@ time_t sim_time(time_t *ret_now)
 {
     int64_t ns = machine_clock_ns(process_self()->machine, CLOCK_REALTIME);
 
-    if (ret_now != NULL) {
+    if (ret_now != nullptr) {
         *ret_now = ns / SECOND;
     }
     return ns / SECOND;

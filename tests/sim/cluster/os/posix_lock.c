@@ -65,7 +65,7 @@ static bool take(struct mutex *mutex, int64_t until_ns)
     struct thread *self = thread_self();
 
     thread_point(POINT_LOCK);
-    while (mutex->owner != NULL &&
+    while (mutex->owner != nullptr &&
            (mutex->owner != self || mutex->type != PTHREAD_MUTEX_RECURSIVE)) {
         assert(mutex->owner != self || until_ns != NEVER);
         if (until_ns <= now_ns() || !thread_wait(&mutex->waiters, until_ns)) {
@@ -83,7 +83,7 @@ static void release(struct mutex *mutex)
     assert(mutex->owner == thread_self());
     thread_self()->n_mutexes--;
     if (--mutex->depth == 0) {
-        mutex->owner = NULL;
+        mutex->owner = nullptr;
         thread_wake_all(&mutex->waiters);
     }
 }
@@ -93,13 +93,13 @@ int sim_pthread_mutex_init(pthread_mutex_t *lock,
 {
     struct mutex *mutex = (struct mutex *)lock;
 
-    *mutex = (struct mutex){ .owner = NULL };
-    return attr != NULL ? pthread_mutexattr_gettype(attr, &mutex->type) : 0;
+    *mutex = (struct mutex){ .owner = nullptr };
+    return attr != nullptr ? pthread_mutexattr_gettype(attr, &mutex->type) : 0;
 }
 
 int sim_pthread_mutex_destroy(pthread_mutex_t *lock)
 {
-    assert(((struct mutex *)lock)->owner == NULL);
+    assert(((struct mutex *)lock)->owner == nullptr);
     return 0;
 }
 
@@ -137,8 +137,8 @@ int sim_pthread_cond_init(pthread_cond_t *cond, const pthread_condattr_t *attr)
     struct condition *condition = (struct condition *)cond;
 
     *condition = (struct condition){ .clock = CLOCK_REALTIME };
-    return attr != NULL ? pthread_condattr_getclock(attr, &condition->clock)
-                        : 0;
+    return attr != nullptr ? pthread_condattr_getclock(attr, &condition->clock)
+                           : 0;
 }
 
 int sim_pthread_cond_destroy(pthread_cond_t *cond)
@@ -210,7 +210,7 @@ static int count(struct counter *counter, int min, int max, int change)
 int sim_pthread_rwlock_init(pthread_rwlock_t *lock,
                             const pthread_rwlockattr_t *attr)
 {
-    assert(attr == NULL);
+    assert(attr == nullptr);
     *(struct counter *)lock = (struct counter){ .n = 0 };
     return 0;
 }

@@ -48,16 +48,16 @@ void posix_thread_finish(void)
     for (unsigned key = 0; key < THREAD_KEYS_MAX; key++) {
         void *value = self->specific[key];
 
-        self->specific[key] = NULL;
-        if (value != NULL && self->process->keys[key].destroy != NULL) {
+        self->specific[key] = nullptr;
+        if (value != nullptr && self->process->keys[key].destroy != nullptr) {
             self->process->keys[key].destroy(value);
         }
     }
     if (self->n_mutexes > 0) {
         sim_fail("leak of locks", "the thread ends with %u", self->n_mutexes);
     }
-    if (self->posix != NULL) {
-        self->posix->thread = NULL;
+    if (self->posix != nullptr) {
+        self->posix->thread = nullptr;
         thread_wake_all(&self->posix->joiner);
     }
 }
@@ -69,7 +69,7 @@ int posix_thread_start(pthread_t *ret_id,
 {
     struct posix_thread *posix = sim_alloc(sizeof *posix);
 
-    assert(attr == NULL);
+    assert(attr == nullptr);
     posix->run = run;
     posix->value = argument;
     posix->thread = thread_start(process_self(), "thread", run_posix, posix);
@@ -84,10 +84,10 @@ int sim_pthread_join(pthread_t id, void **ret_result)
 {
     struct posix_thread *posix = (struct posix_thread *)id;
 
-    while (posix->thread != NULL) {
+    while (posix->thread != nullptr) {
         (void)thread_wait(&posix->joiner, NEVER);
     }
-    if (ret_result != NULL) {
+    if (ret_result != nullptr) {
         *ret_result = posix->value;
     }
     return sim_pthread_detach(id);
@@ -107,7 +107,7 @@ pthread_t sim_pthread_self(void)
 {
     struct thread *self = thread_self();
 
-    if (self->posix == NULL) {
+    if (self->posix == nullptr) {
         self->posix = sim_alloc(sizeof *self->posix);
         self->posix->thread = self;
     }
@@ -118,7 +118,7 @@ int sim_pthread_setname_np(pthread_t id, const char *name)
 {
     struct thread *thread = ((struct posix_thread *)id)->thread;
 
-    if (thread != NULL) {
+    if (thread != nullptr) {
         (void)snprintf(thread->name, sizeof thread->name, "%s", name);
     }
     return 0;
@@ -154,7 +154,7 @@ int sim_pthread_key_create(pthread_key_t *ret_key, void (*destroy)(void *value))
 
 int sim_pthread_key_delete(pthread_key_t key)
 {
-    process_self()->keys[key].destroy = NULL;
+    process_self()->keys[key].destroy = nullptr;
     process_self()->keys[key].is_used = false;
     threads_clear_key(process_self(), key);
     return 0;

@@ -29,14 +29,14 @@ struct process *process_self(void)
 {
     const struct thread *thread = thread_self();
 
-    return thread != NULL ? thread->process : NULL;
+    return thread != nullptr ? thread->process : nullptr;
 }
 
 void process_enter(void)
 {
     struct process *process = process_self();
 
-    if (process != NULL) {
+    if (process != nullptr) {
         own.out = stdout;
         own.err = stderr;
         own.environment = environ;
@@ -50,7 +50,7 @@ void process_leave(void)
 {
     const struct process *process = process_self();
 
-    if (process != NULL && process->is_alive) {
+    if (process != nullptr && process->is_alive) {
         stdout = own.out;
         stderr = own.err;
         environ = own.environment;
@@ -67,7 +67,7 @@ static ssize_t write_error(void *context, const char *text, size_t size)
                    (int)size - (size > 0 && text[size - 1] == '\n'), text);
     trace(TRACE_LOGS, "%s", process->last_error);
     complaints_check_log(process->last_error);
-    if (process->relay != NULL && process->is_alive) {
+    if (process->relay != nullptr && process->is_alive) {
         process->relay(process, text, size);
     }
     return (ssize_t)size;
@@ -94,7 +94,7 @@ struct process *process_new(struct machine *machine, const char *name)
     process->rng = rng_named("process", (uint64_t)process->pid);
     process->out = open_memstream(&process->output, &process->output_size);
     process->err = fopencookie(process, "w", log);
-    assert(process->out != NULL && process->err != NULL);
+    assert(process->out != nullptr && process->err != nullptr);
     setlinebuf(process->err);
     LIST_INSERT_HEAD(&living, process, link);
     return process;
@@ -113,9 +113,9 @@ static void run_main(void *context)
     int (*entry)(int argc, char **argv);
     int argc = 0;
 
-    assert(symbol != NULL);
+    assert(symbol != nullptr);
     memcpy(&entry, &symbol, sizeof entry);
-    while (process->argv[argc] != NULL) {
+    while (process->argv[argc] != nullptr) {
         argc++;
     }
     optind = 0; /* the programs parse their options before they first wait */
@@ -130,7 +130,7 @@ struct process *process_run(struct machine *machine,
     struct process *process = process_new(machine, name);
     size_t argc = 0;
 
-    while (argv[argc] != NULL) {
+    while (argv[argc] != nullptr) {
         argc++;
     }
     process->entry = entry;
@@ -156,7 +156,7 @@ void process_set_variable(struct process *process, const char *text)
     size_t length = strcspn(text, "=");
     size_t n = 0;
 
-    for (char **old = process->environment; *old != NULL; old++) {
+    for (char **old = process->environment; *old != nullptr; old++) {
         if (strncmp(*old, text, length) != 0 || (*old)[length] != '=') {
             process->environment[n++] = *old;
         }
@@ -165,7 +165,7 @@ void process_set_variable(struct process *process, const char *text)
         assert(n < PROCESS_VARIABLES_MAX);
         process->environment[n++] = sim_format("%s", text);
     }
-    process->environment[n] = NULL;
+    process->environment[n] = nullptr;
 }
 
 struct call {
@@ -189,7 +189,7 @@ bool process_call(struct process *process,
 {
     struct call call = { run, context, false };
 
-    assert(process_self() == NULL);
+    assert(process_self() == nullptr);
     if (process->is_alive) {
         (void)thread_start(process, thread_name(), run_call, &call);
     }
@@ -257,7 +257,7 @@ void process_terminate(struct process *process)
 
 static void end(struct process *process, int status)
 {
-    assert(process != NULL && process->is_alive);
+    assert(process != nullptr && process->is_alive);
     process->is_alive = false;
     process->status = status;
     LIST_REMOVE(process, link);
@@ -267,7 +267,7 @@ static void end(struct process *process, int status)
     (void)fclose(process->out);
     (void)fclose(process->err);
     image_unload(process->image);
-    process->image = NULL;
+    process->image = nullptr;
     thread_wake_all(&process->changed);
 }
 
@@ -311,7 +311,7 @@ void processes_kill_if(bool (*is_doomed)(const struct process *process))
 {
     struct process *next = LIST_FIRST(&living);
 
-    while (next != NULL) {
+    while (next != nullptr) {
         struct process *process = next;
 
         next = LIST_NEXT(process, link);
@@ -325,7 +325,7 @@ void processes_kill_on(const struct machine *machine)
 {
     struct process *next;
 
-    for (struct process *p = LIST_FIRST(&living); p != NULL; p = next) {
+    for (struct process *p = LIST_FIRST(&living); p != nullptr; p = next) {
         next = LIST_NEXT(p, link);
         if (p->machine == machine) {
             process_kill(p);

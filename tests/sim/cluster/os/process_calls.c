@@ -66,7 +66,8 @@ int sim_execve(const char *path, char *const *argv, char *const *environment)
 {
     (void)argv;
     assert(strcmp(path, "/proc/self/exe") == 0);
-    for (char *const *variable = environment; *variable != NULL; variable++) {
+    for (char *const *variable = environment; *variable != nullptr;
+         variable++) {
         process_set_variable(process_self(), *variable);
     }
     process_exit(PROCESS_EXECUTES);
@@ -78,7 +79,7 @@ int sim_sigtimedwait(const sigset_t *signals,
 {
     struct process *process = process_self();
 
-    assert(ret_info == NULL && sigismember(signals, SIGTERM));
+    assert(ret_info == nullptr && sigismember(signals, SIGTERM));
     if (process->signal == 0) {
         (void)thread_wait(&process->signalled,
                           now_ns() + time->tv_sec * SECOND + time->tv_nsec);
@@ -109,7 +110,7 @@ int sim_pthread_sigmask(int how, const sigset_t *signals, sigset_t *ret_old)
 
 int sim_setenv(const char *name, const char *value, int replaces)
 {
-    if (replaces || getenv(name) == NULL) {
+    if (replaces || getenv(name) == nullptr) {
         char *text = sim_format("%s=%s", name, value);
 
         process_set_variable(process_self(), text);
@@ -147,7 +148,7 @@ int sim_getpwuid_r(uid_t uid,
                    struct passwd **ret_entry)
 {
     (void)uid, (void)entry, (void)buffer, (void)size;
-    *ret_entry = NULL;
+    *ret_entry = nullptr;
     return 0;
 }
 
@@ -158,7 +159,7 @@ int sim_getgrgid_r(gid_t gid,
                    struct group **ret_entry)
 {
     (void)gid, (void)entry, (void)buffer, (void)size;
-    *ret_entry = NULL;
+    *ret_entry = nullptr;
     return 0;
 }
 

@@ -42,7 +42,7 @@ struct thread *thread_self(void)
 
 const char *thread_name(void)
 {
-    return self != NULL ? self->name : "-";
+    return self != nullptr ? self->name : "-";
 }
 
 /* ------------------------------------------------------------------ waiting */
@@ -70,8 +70,8 @@ static void time_out(void *context)
 static void enqueue(struct thread *thread, struct wait_queue *queue)
 {
     thread->state = THREAD_WAITING;
-    thread->is_queued = queue != NULL;
-    if (queue != NULL) {
+    thread->is_queued = queue != nullptr;
+    if (queue != nullptr) {
         LIST_INSERT_HEAD(queue, thread, in_queue);
     }
 }
@@ -89,13 +89,13 @@ bool thread_wait(struct wait_queue *queue, int64_t until_ns)
 {
     int error = errno;
 
-    assert(self != NULL);
+    assert(self != nullptr);
     if (self->state != THREAD_ENDED) {
         self->has_timed_out = false;
         enqueue(self, queue);
         timer_set(&self->timeout, until_ns);
     }
-    fiber_switch(NULL);
+    fiber_switch(nullptr);
     report_if_asked();
     errno = error;
     return !self->has_timed_out;
@@ -103,12 +103,12 @@ bool thread_wait(struct wait_queue *queue, int64_t until_ns)
 
 void thread_sleep(int64_t ns)
 {
-    (void)thread_wait(NULL, now_ns() + ns);
+    (void)thread_wait(nullptr, now_ns() + ns);
 }
 
 void thread_wake_one(struct wait_queue *queue)
 {
-    struct thread *chosen = NULL;
+    struct thread *chosen = nullptr;
     struct thread *thread;
     uint64_t n = 0;
 
@@ -117,7 +117,7 @@ void thread_wake_one(struct wait_queue *queue)
             chosen = thread;
         }
     }
-    if (chosen != NULL) {
+    if (chosen != nullptr) {
         make_ready(chosen);
     }
 }
@@ -131,9 +131,9 @@ void thread_wake_all(struct wait_queue *queue)
 
 void thread_point(enum point point)
 {
-    struct process *process = self != NULL ? self->process : NULL;
+    struct process *process = self != nullptr ? self->process : nullptr;
 
-    if (process == NULL) {
+    if (process == nullptr) {
         return;
     }
     process->n_points[point]++;
@@ -165,11 +165,11 @@ static void run_thread(void)
     report_if_asked();
     errno = 0;
     self->run(self->context);
-    if (self->process != NULL) {
+    if (self->process != nullptr) {
         posix_thread_finish();
     }
     end(self);
-    fiber_switch(NULL);
+    fiber_switch(nullptr);
 }
 
 struct thread *thread_start(struct process *process,
@@ -179,7 +179,7 @@ struct thread *thread_start(struct process *process,
 {
     struct thread *thread = sim_alloc(sizeof *thread);
 
-    assert(process == NULL || process->is_alive);
+    assert(process == nullptr || process->is_alive);
     thread->process = process;
     thread->fiber = fiber_new(run_thread);
     thread->number = ++n_started;
@@ -208,8 +208,8 @@ void threads_freeze(const char *const *spared)
     struct thread *thread;
 
     LIST_FOREACH (thread, &all, in_all) {
-        thread->is_frozen = thread->process == NULL && thread != self;
-        for (size_t i = 0; spared[i] != NULL; i++) {
+        thread->is_frozen = thread->process == nullptr && thread != self;
+        for (size_t i = 0; spared[i] != nullptr; i++) {
             thread->is_frozen &= strcmp(thread->name, spared[i]) != 0;
         }
     }
@@ -259,7 +259,7 @@ static void run_turn(struct thread *thread)
     process_enter();
     fiber_switch(thread->fiber);
     process_leave();
-    self = NULL;
+    self = nullptr;
     time_spend((int64_t)(rng_next(&rng) % turn_ns));
 }
 
@@ -269,7 +269,7 @@ void threads_run(void (*run)(void *context), void *context)
     turn_ns = choose("cpu.turn_ns", TURN_NS, TURN_NS);
     points_per_turn = choose_scale("cpu.points_per_turn", 8, 1000);
     stall_ns_max = choose_scale("cpu.stall_us", 100, 20000) * MICROSECOND;
-    (void)thread_start(NULL, "scenario", run, context);
+    (void)thread_start(nullptr, "scenario", run, context);
     for (;;) {
         struct thread *thread = take_next();
 
@@ -278,8 +278,9 @@ void threads_run(void (*run)(void *context), void *context)
             fiber_free(thread->fiber);
             free(thread);
         } else if (thread->is_frozen) {
-            enqueue(thread, NULL);
-        } else if (thread->process != NULL && thread->process->n_pauses > 0) {
+            enqueue(thread, nullptr);
+        } else if (thread->process != nullptr &&
+                   thread->process->n_pauses > 0) {
             enqueue(thread, &thread->process->paused);
         } else {
             run_turn(thread);
@@ -293,7 +294,7 @@ void threads_clear_key(const struct process *process, unsigned key)
 
     LIST_FOREACH (thread, &all, in_all) {
         if (thread->process == process) {
-            thread->specific[key] = NULL;
+            thread->specific[key] = nullptr;
         }
     }
 }

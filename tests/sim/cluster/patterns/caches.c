@@ -71,6 +71,6 @@ const struct pattern cache_patterns[] = {
       { { 130,  10 } } },
     { "stream-out", write_large, read_large,
       { [COLD] = {  85,  10 } } },
-    { .name = NULL },
+    { .name = nullptr },
 };
 /* clang-format on */

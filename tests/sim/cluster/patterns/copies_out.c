@@ -86,6 +86,6 @@ const struct pattern copy_out_patterns[] = {
       { {   0,   0 }, { 180,  20 } } },
     { "tar-out-photos", make_photos, job_read_all,
       { {   0,   0 }, { 185,  20 } } },
-    { .name = NULL },
+    { .name = nullptr },
 };
 /* clang-format on */

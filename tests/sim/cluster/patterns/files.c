@@ -94,9 +94,9 @@ static void replace_long(struct job *job)
     for (unsigned i = 0; i < N_LONG; i++) {
         job_put(job, job_path(job, "new"), O_EXCL, LINE_SIZE);
         for (unsigned j = 0; j < 4 + i % 4; j++) {
-            CALL(job, utimens, job->directory, NULL);
+            CALL(job, utimens, job->directory, nullptr);
         }
-        CALL(job, utimens, job_path(job, "new"), NULL);
+        CALL(job, utimens, job_path(job, "new"), nullptr);
         CALL(job, rename, job_path(job, "new"), job_path(job, "file"), 0);
     }
 }
@@ -158,7 +158,7 @@ static void overwrite_and_run(struct job *job)
 static void touch(struct job *job)
 {
     for (unsigned i = 0; i < N_STEPS; i++) {
-        CALL(job, utimens, job_path(job, "file"), NULL);
+        CALL(job, utimens, job_path(job, "file"), nullptr);
     }
 }
 
@@ -204,6 +204,6 @@ const struct pattern file_patterns[] = {
       { {   5,   5 }, {  15,  15 }, {  10,  15 } } },
     { "search", make_file, search,
       { {  10,   5 }, {  10,  10 }, {  10,  10 } } },
-    { .name = NULL },
+    { .name = nullptr },
 };
 /* clang-format on */

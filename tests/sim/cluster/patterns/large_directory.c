@@ -39,6 +39,6 @@ const struct pattern large_directory_patterns[] = {
     /*  alone         cold          other-made    other-read */
     { "large-spool", fill, use_spool,
       { {   5,   5 }, {  25,  25 }, {  25,  25 }, {  25,  45 } } },
-    { .name = NULL },
+    { .name = nullptr },
 };
 /* clang-format on */

@@ -67,6 +67,6 @@ const struct pattern lock_patterns[] = {
       { {   5,   5 }, {  25,  25 }, {  25,  25 }, {  15,  45 } } },
     { "locked-samba", make_files, samba,
       { {   5,   5 }, {  25,  25 }, {  25,  25 }, {  15,  45 } } },
-    { .name = NULL },
+    { .name = nullptr },
 };
 /* clang-format on */

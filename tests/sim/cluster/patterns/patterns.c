@@ -16,7 +16,7 @@
 
 static const struct pattern *const tables[] = {
     file_patterns,     large_directory_patterns, lock_patterns, tree_patterns,
-    copy_out_patterns, cache_patterns,           NULL,
+    copy_out_patterns, cache_patterns,           nullptr,
 };
 
 static const char *const situations[N_SITUATIONS] = {
@@ -74,10 +74,9 @@ static void count_request(const struct machine *from,
 {
     (void)message;
     (void)size;
-    n_rpcs +=
-        from == measured->machine &&
-        fnmatch("*/@(Heartbeat|RenewShares|GetMap|Hello|Pace)",
-                method, FNM_EXTMATCH) != 0;
+    n_rpcs += from == measured->machine &&
+              fnmatch("*/@(Heartbeat|RenewShares|GetMap|Hello|Pace)", method,
+                      FNM_EXTMATCH) != 0;
 }
 
 static void await_mount(struct mount *mount)
@@ -224,8 +223,9 @@ void patterns_run(const char *wanted)
     measured = start_mount("measured");
     other = start_mount("other");
     network_observe(count_request);
-    for (size_t i = 0; tables[i] != NULL; i++) {
-        for (const struct pattern *row = tables[i]; row->name != NULL; row++) {
+    for (size_t i = 0; tables[i] != nullptr; i++) {
+        for (const struct pattern *row = tables[i]; row->name != nullptr;
+             row++) {
             check(row, wanted, &tally);
         }
     }

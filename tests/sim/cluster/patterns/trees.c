@@ -36,9 +36,9 @@ static void copy_tree(struct job *job, file_maker *make)
                 make(job, job_path(job, "%u/%u/%u", i, j, k),
                      k == j ? MEDIUM_SIZE : SMALL_SIZE);
             }
-            CALL(job, utimens, job_path(job, "%u/%u", i, j), NULL);
+            CALL(job, utimens, job_path(job, "%u/%u", i, j), nullptr);
         }
-        CALL(job, utimens, job_path(job, "%u", i), NULL);
+        CALL(job, utimens, job_path(job, "%u", i), nullptr);
     }
 }
 
@@ -61,7 +61,7 @@ static void rsync_file(struct job *job, const char *path, size_t size)
         CALL(job, close, CALL(job, open, path, O_RDONLY, 0));
     }
     job_put(job, temporary, O_EXCL, size);
-    CALL(job, utimens, temporary, NULL);
+    CALL(job, utimens, temporary, nullptr);
     CALL(job, chmod, temporary, 0640);
     CALL(job, rename, temporary, path, 0);
     free(temporary);
@@ -158,6 +158,6 @@ const struct pattern tree_patterns[] = {
       { {  15,  15 }, {  55,  55 }, {  85, 185 } } },
     { "rm", cp, remove_all,
       { {  15,  15 }, {  15,  15 }, {  70, 155 } } },
-    { .name = NULL },
+    { .name = nullptr },
 };
 /* clang-format on */

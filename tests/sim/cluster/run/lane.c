@@ -25,11 +25,11 @@ static struct lane *find_or_add(const char *name, size_t length)
 {
     struct lane **link = &lanes;
 
-    while (*link != NULL && (strlen((*link)->name) != length ||
-                             memcmp((*link)->name, name, length) != 0)) {
+    while (*link != nullptr && (strlen((*link)->name) != length ||
+                                memcmp((*link)->name, name, length) != 0)) {
         link = &(*link)->next;
     }
-    if (*link == NULL) {
+    if (*link == nullptr) {
         *link = sim_alloc(sizeof **link);
         (*link)->name = sim_format("%.*s", (int)length, name);
     }
@@ -57,8 +57,8 @@ static bool is_kept(const struct lane *lane, unsigned long index)
 {
     char *end;
 
-    for (const char *c = lane->kept; c != NULL && c[0] != '\0' && c[1] != '\0';
-         c = end) {
+    for (const char *c = lane->kept;
+         c != nullptr && c[0] != '\0' && c[1] != '\0'; c = end) {
         unsigned long first = strtoul(c + 1, &end, 10);
         unsigned long last = *end == '-' ? strtoul(end + 1, &end, 10) : first;
 
@@ -66,7 +66,7 @@ static bool is_kept(const struct lane *lane, unsigned long index)
             return true;
         }
     }
-    return lane->kept == NULL;
+    return lane->kept == nullptr;
 }
 
 bool lane_next(struct lane *lane, struct rng *ret_rng)
@@ -90,7 +90,7 @@ bool lane_next(struct lane *lane, struct rng *ret_rng)
 
 void lanes_print(FILE *file)
 {
-    for (const struct lane *lane = lanes; lane != NULL; lane = lane->next) {
+    for (const struct lane *lane = lanes; lane != nullptr; lane = lane->next) {
         if (lane->end_ns == 0) { /* only lane_keep() has named it */
             (void)fprintf(file, "= unused %s\n", lane->name);
         } else {

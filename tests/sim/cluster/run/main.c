@@ -31,8 +31,8 @@
 
 static int64_t parse_number(const char *text)
 {
-    char *end = NULL;
-    int64_t number = text != NULL ? strtoll(text, &end, 10) : 0;
+    char *end = nullptr;
+    int64_t number = text != nullptr ? strtoll(text, &end, 10) : 0;
 
     if (end == text || *end != '\0') {
         usage();
@@ -46,7 +46,7 @@ static unsigned parse_topics(char *list)
                                          "files", "threads", "stacks" };
     unsigned topics = 0;
 
-    while (list != NULL) {
+    while (list != nullptr) {
         const char *name = strsep(&list, ",");
         size_t i = 0;
 
@@ -77,7 +77,7 @@ static void run(void *context)
 {
     const char *patterns = context;
 
-    if (patterns != NULL) {
+    if (patterns != nullptr) {
         patterns_run(patterns);
     } else if (scale_is_chosen()) {
         scale_run();
@@ -98,24 +98,24 @@ static void run(void *context)
 int main(int argc, char **argv)
 {
     static const struct option options[] = {
-        { "trace", required_argument, NULL, 't' },
-        { "set", required_argument, NULL, 's' },
-        { "keep", required_argument, NULL, 'k' },
-        { "stop", required_argument, NULL, 'e' },
-        { "image", required_argument, NULL, 'i' },
-        { "patterns", required_argument, NULL, 'p' },
-        { "nodes", required_argument, NULL, 'n' },
-        { "debug", no_argument, NULL, 'd' },
-        { NULL, 0, NULL, 0 },
+        { "trace", required_argument, nullptr, 't' },
+        { "set", required_argument, nullptr, 's' },
+        { "keep", required_argument, nullptr, 'k' },
+        { "stop", required_argument, nullptr, 'e' },
+        { "image", required_argument, nullptr, 'i' },
+        { "patterns", required_argument, nullptr, 'p' },
+        { "nodes", required_argument, nullptr, 'n' },
+        { "debug", no_argument, nullptr, 'd' },
+        { nullptr, 0, nullptr, 0 },
     };
     static struct timer stop_timer = { .fire = stop };
-    const char *image = NULL;
-    char *patterns = NULL;
+    const char *image = nullptr;
+    char *patterns = nullptr;
     unsigned topics = 0;
     bool is_debugged = false;
     int option;
 
-    while ((option = getopt_long(argc, argv, "", options, NULL)) != -1) {
+    while ((option = getopt_long(argc, argv, "", options, nullptr)) != -1) {
         if (option == 't') {
             topics |= parse_topics(optarg);
         } else if (option == 's') {
@@ -123,7 +123,7 @@ int main(int argc, char **argv)
         } else if (option == 'k') {
             lane_keep(optarg);
         } else if (option == 'e') {
-            timer_set(&stop_timer, (int64_t)(strtod(optarg, NULL) * SECOND));
+            timer_set(&stop_timer, (int64_t)(strtod(optarg, nullptr) * SECOND));
         } else if (option == 'i') {
             image = optarg;
         } else if (option == 'p') {

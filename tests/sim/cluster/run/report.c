@@ -52,9 +52,9 @@ void report_init(unsigned topics)
     out = stdout;
     traced = topics;
     (void)backtrace(&frame, 1); /* loads the unwinder while the heap is sound */
-    (void)sigaltstack(&stack, NULL);
+    (void)sigaltstack(&stack, nullptr);
     for (size_t i = 0; i < sizeof fatal / sizeof *fatal; i++) {
-        (void)sigaction(fatal[i], &action, NULL);
+        (void)sigaction(fatal[i], &action, nullptr);
     }
 }
 
@@ -71,7 +71,7 @@ static void print_line(const char *format, va_list args)
     const struct process *process = process_self();
 
     (void)fprintf(out, "%11.6f %-8s %-15s ", (double)now_ns() / SECOND,
-                  process != NULL ? process->name : "-", thread_name());
+                  process != nullptr ? process->name : "-", thread_name());
     (void)vfprintf(out, format, args);
     (void)fputc('\n', out);
 }
@@ -134,10 +134,10 @@ void report_count(const char *format, ...)
     va_start(args, format);
     (void)vsnprintf(fresh.name, sizeof fresh.name, format, args);
     va_end(args);
-    while (*link != NULL && strcmp((*link)->name, fresh.name) != 0) {
+    while (*link != nullptr && strcmp((*link)->name, fresh.name) != 0) {
         link = &(*link)->next;
     }
-    if (*link == NULL) {
+    if (*link == nullptr) {
         *link = sim_alloc(sizeof fresh);
         **link = fresh;
     }
@@ -147,7 +147,7 @@ void report_count(const char *format, ...)
 /* exit(3) would flush the streams of simulated processes. */
 [[noreturn]] static void finish(int status)
 {
-    for (const struct count *c = counts; c != NULL; c = c->next) {
+    for (const struct count *c = counts; c != nullptr; c = c->next) {
         (void)fprintf(out, "= count %" PRIu64 " %s\n", c->n, c->name);
     }
     lanes_print(out);
@@ -184,7 +184,7 @@ void *sim_alloc(size_t size)
 {
     void *memory = calloc(1, size > 0 ? size : 1);
 
-    if (memory == NULL) {
+    if (memory == nullptr) {
         abort();
     }
     return memory;

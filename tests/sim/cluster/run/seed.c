@@ -92,25 +92,25 @@ bool choices_are_overridden(const char *prefix)
 {
     const struct choice *c = overrides;
 
-    while (c != NULL && strncmp(c->name, prefix, strlen(prefix)) != 0) {
+    while (c != nullptr && strncmp(c->name, prefix, strlen(prefix)) != 0) {
         c = c->next;
     }
-    return c != NULL;
+    return c != nullptr;
 }
 
 static int64_t look_up(const struct choice *list,
                        const char *name,
                        int64_t otherwise)
 {
-    while (list != NULL && fnmatch(list->name, name, 0) != 0) {
+    while (list != nullptr && fnmatch(list->name, name, 0) != 0) {
         list = list->next;
     }
-    return list != NULL ? list->value : otherwise;
+    return list != nullptr ? list->value : otherwise;
 }
 
 static int64_t settle(const char *name, int64_t value)
 {
-    for (const struct choice *c = made; c != NULL; c = c->next) {
+    for (const struct choice *c = made; c != nullptr; c = c->next) {
         if (strcmp(c->name, name) == 0) {
             return c->value;
         }
@@ -144,14 +144,14 @@ bool choose_flag(const char *name, unsigned percent)
 
 void choices_print_unused(FILE *file)
 {
-    for (const struct choice *given = overrides; given != NULL;
+    for (const struct choice *given = overrides; given != nullptr;
          given = given->next) {
         const struct choice *c = made;
 
-        while (c != NULL && fnmatch(given->name, c->name, 0) != 0) {
+        while (c != nullptr && fnmatch(given->name, c->name, 0) != 0) {
             c = c->next;
         }
-        if (c == NULL) {
+        if (c == nullptr) {
             (void)fprintf(file, "= unused %s\n", given->name);
         }
     }

@@ -48,19 +48,19 @@ static int load_shared(typeof(cluster_map_load) *load,
     size_t size = 0;
     char *text = scale_is_chosen()
                      ? files_read(process_self()->machine, path, &size)
-                     : NULL;
+                     : nullptr;
     struct cluster_map **shared;
     int rc = 0;
 
-    if (text == NULL) {
+    if (text == nullptr) {
         return load(path, ret_map, msg);
     }
     text[size] = load == __real_cluster_map_load ? 'p' : 'u';
     shared = find_shared(text, size + 1);
-    while (*shared == NULL && shared_map_is_loading) {
+    while (*shared == nullptr && shared_map_is_loading) {
         thread_sleep(MILLISECOND);
     }
-    if (*shared == NULL) {
+    if (*shared == nullptr) {
         shared_map_is_loading = true;
         rc = load(path, shared, msg);
         shared_map_is_loading = false;
@@ -96,7 +96,7 @@ static struct cluster_map **find_decoded(const Gabion__ClusterMap *message)
     rest.placement = &sum;
     rest.n_placement = 1;
     bytes = malloc(gabion__cluster_map__get_packed_size(&rest));
-    assert(bytes != NULL);
+    assert(bytes != nullptr);
     return find_shared(bytes, gabion__cluster_map__pack(&rest, bytes));
 }
 
@@ -111,12 +111,13 @@ int __wrap_cluster_map_decode(const Gabion__ClusterMap *message,
         return __real_cluster_map_decode(message, ret_map, msg);
     }
     shared = find_decoded(message);
-    rc = *shared == NULL ? __real_cluster_map_decode(message, shared, msg) : 0;
+    rc = *shared == nullptr ? __real_cluster_map_decode(message, shared, msg)
+                            : 0;
     if (rc != 0) {
         return rc;
     }
     *ret_map = cluster_map_ref(*shared);
-    if (shared_map_newest == NULL ||
+    if (shared_map_newest == nullptr ||
         message->version > shared_map_newest->version) {
         shared_map_newest = *shared;
     }

@@ -219,7 +219,7 @@ static void await_dead(unsigned n)
 /* No leader stays in contact with such a node. */
 static struct sim_node *find_fullest_without_replica(void)
 {
-    struct sim_node *fullest = NULL;
+    struct sim_node *fullest = nullptr;
     uint64_t most = 0;
 
     for (unsigned i = 0; i < sim_cluster.n_nodes; i++) {
@@ -227,13 +227,13 @@ static struct sim_node *find_fullest_without_replica(void)
         uint64_t space = cluster_has(node) ? copies_space(node) : 0;
 
         if (space > most &&
-            (fullest == NULL ||
+            (fullest == nullptr ||
              questions->count_replicas(shared_map_newest, node->id) == 0)) {
             fullest = node;
             most = space;
         }
     }
-    if (fullest == NULL) {
+    if (fullest == nullptr) {
         sim_fail("wrong data", "no node has a block");
     }
     return fullest;

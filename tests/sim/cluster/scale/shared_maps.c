@@ -16,12 +16,12 @@ struct cluster_map **shared_map(uint64_t hash)
     static struct entry *entries;
     struct entry *entry = entries;
 
-    while (entry != NULL && entry->hash != hash) {
+    while (entry != nullptr && entry->hash != hash) {
         entry = entry->next;
     }
-    if (entry == NULL) {
+    if (entry == nullptr) {
         entry = sim_alloc(sizeof *entry);
-        *entry = (struct entry){ hash, NULL, entries };
+        *entry = (struct entry){ hash, nullptr, entries };
         entries = entry;
     }
     return &entry->map;

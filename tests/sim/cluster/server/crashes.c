@@ -15,7 +15,7 @@ static struct wait_queue disarmed;
 static struct process *choose_victim(int64_t until_ns)
 {
     uint64_t kind = rng_below(&own, 5);
-    struct process *victim = NULL;
+    struct process *victim = nullptr;
 
     if (kind == 0) {
         victim = family_pick_node(&own);
@@ -25,7 +25,7 @@ static struct process *choose_victim(int64_t until_ns)
          n > 0; n--) {
         victim = family_await_start(until_ns);
     }
-    return victim != NULL ? victim : sim_host.server;
+    return victim != nullptr ? victim : sim_host.server;
 }
 
 static void cut_power(void)
@@ -91,7 +91,7 @@ void crashes_arm(struct rng *rng)
                          (uint64_t)choose("server.crash_percent", 30, 100)) {
         own = next;
         is_armed = true;
-        (void)thread_start(NULL, "crashes", run, NULL);
+        (void)thread_start(nullptr, "crashes", run, nullptr);
     }
 }
 

@@ -65,7 +65,7 @@ static void append_log(struct process *process, const char *text, size_t size)
     struct member *member = member_of(process);
     char *log = realloc(member->log, member->log_size + size);
 
-    assert(log != NULL);
+    assert(log != nullptr);
     member->log = log;
     memcpy(member->log + member->log_size, text, size);
     member->log_size += size;
@@ -82,11 +82,11 @@ static void execute(struct member *member)
 {
     const struct process *old = member->process;
 
-    if (old->entry != NULL) {
+    if (old->entry != nullptr) {
         member->process = process_repeat(old);
     } else {
         char *name = sim_format(
-            "node%lu", strtoul(strrchr(member->argv[1], '-') + 1, NULL, 10));
+            "node%lu", strtoul(strrchr(member->argv[1], '-') + 1, nullptr, 10));
 
         member->process = process_run(old->machine, name, "storaged_main",
                                       (const char *const *)member->argv);
@@ -130,7 +130,7 @@ pid_t family_fork(const char *entry, void *context, int output)
     struct member *member = add_member(process_new(server->machine, "child"));
 
     /* The descriptor of an abandoned child is used again. */
-    for (struct member *m = LIST_NEXT(member, link); m != NULL;
+    for (struct member *m = LIST_NEXT(member, link); m != nullptr;
          m = LIST_NEXT(m, link)) {
         m->output = m->output == output ? -1 : m->output;
     }
@@ -139,7 +139,7 @@ pid_t family_fork(const char *entry, void *context, int output)
     member->output = output;
     member->process->umask = server->umask;
     (void)thread_start(member->process, "main", run_child, member);
-    (void)thread_start(NULL, "child", follow, member);
+    (void)thread_start(nullptr, "child", follow, member);
     (void)thread_wait(&forking, NEVER);
     return member->pid;
 }
@@ -148,7 +148,7 @@ void family_exec(char *const *argv)
 {
     struct member *member = member_of(process_self());
 
-    for (size_t i = 0; argv[i] != NULL; i++) {
+    for (size_t i = 0; argv[i] != nullptr; i++) {
         assert(i + 1 < WORDS_MAX);
         member->argv[i] = sim_format("%s", argv[i]);
     }
@@ -200,7 +200,7 @@ static struct member *find_output(int output)
 {
     struct member *member = LIST_FIRST(&members);
 
-    while (member != NULL && member->output != output) {
+    while (member != nullptr && member->output != output) {
         member = LIST_NEXT(member, link);
     }
     return member;
@@ -240,7 +240,7 @@ ssize_t family_read(int output, char *ret_bytes, size_t size)
     struct member *member = find_output(output);
     size_t n;
 
-    member = member != NULL ? member : last_reaped;
+    member = member != nullptr ? member : last_reaped;
     assert(member->output == output);
     n = MIN(size, member->log_size);
     if (n == 0) {
@@ -257,10 +257,10 @@ void family_signal(pid_t pid, int signo)
 {
     struct member *member = LIST_FIRST(&members);
 
-    while (member != NULL && member->pid != pid) {
+    while (member != nullptr && member->pid != pid) {
         member = LIST_NEXT(member, link);
     }
-    if (member == NULL) {
+    if (member == nullptr) {
         sim_fail("signal to a foreign process", "pid %d", (int)pid);
     }
     if (signo == 0 || member->signo == SIGKILL) {
@@ -322,12 +322,12 @@ void family_kill(struct process *server)
 struct process *family_pick_node(struct rng *rng)
 {
     struct rng own = { rng_next(rng) };
-    struct process *chosen = NULL;
+    struct process *chosen = nullptr;
     const struct member *member;
     uint64_t n = 0;
 
     LIST_FOREACH (member, &members, link) {
-        if (member->process->is_alive && member->process->entry != NULL &&
+        if (member->process->is_alive && member->process->entry != nullptr &&
             !member->is_tool && rng_one_in(&own, ++n)) {
             chosen = member->process;
         }
@@ -337,5 +337,5 @@ struct process *family_pick_node(struct rng *rng)
 
 struct process *family_await_start(int64_t until_ns)
 {
-    return thread_wait(&starts, until_ns) ? last_started : NULL;
+    return thread_wait(&starts, until_ns) ? last_started : nullptr;
 }

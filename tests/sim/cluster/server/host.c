@@ -43,7 +43,7 @@ static void start_server(void)
                                     "--s3",   "no",     "--dashboard", "no" };
     size_t n = 8;
 
-    for (size_t i = 0; listed[i] != NULL; i++) {
+    for (size_t i = 0; listed[i] != nullptr; i++) {
         argv[n++] = listed[i];
     }
     trace(TRACE_STEPS, "the server starts");
@@ -113,14 +113,14 @@ void host_start(unsigned n_drives, bool has_defaults)
         free(former);
     }
     while (sim_host.n_drives < n_drives) {
-        sim_host.drives[sim_host.n_drives++] = host_new_drive(NULL);
+        sim_host.drives[sim_host.n_drives++] = host_new_drive(nullptr);
     }
     if (!has_defaults) {
         begin_creation();
     }
     host_list_drives();
     start_server();
-    (void)thread_start(NULL, "systemd", supervise, NULL);
+    (void)thread_start(nullptr, "systemd", supervise, nullptr);
 }
 
 void host_list_with_option(const char *option, const struct drive *drive)
@@ -128,23 +128,23 @@ void host_list_with_option(const char *option, const struct drive *drive)
     size_t n = 0;
 
     for (unsigned i = 0; i < sim_host.n_drives; i++) {
-        if (option != NULL && sim_host.drives[i] == drive) {
+        if (option != nullptr && sim_host.drives[i] == drive) {
             listed[n++] = option;
         }
         listed[n++] = sim_host.drives[i]->path;
     }
-    listed[n] = NULL;
+    listed[n] = nullptr;
 }
 
 void host_list_drives(void)
 {
-    host_list_with_option(NULL, NULL);
+    host_list_with_option(nullptr, nullptr);
 }
 
 static bool is_ready(const struct process *server)
 {
-    return server->is_alive && server->output != NULL &&
-           strstr(server->output, "Gabion is ready") != NULL;
+    return server->is_alive && server->output != nullptr &&
+           strstr(server->output, "Gabion is ready") != nullptr;
 }
 
 void host_await_ready(void)
@@ -187,8 +187,8 @@ struct drive *host_new_drive(const char *path)
     static unsigned n_paths;
     struct drive *drive = sim_alloc(sizeof *drive);
 
-    drive->path = path != NULL ? sim_format("%s", path)
-                               : sim_format("/srv/disk%u", ++n_paths);
+    drive->path = path != nullptr ? sim_format("%s", path)
+                                  : sim_format("/srv/disk%u", ++n_paths);
     trace(TRACE_STEPS, "an empty disk is mounted at %s", drive->path);
     drive->disk =
         disk_new(sim_host.machine, drive->path,
@@ -234,7 +234,7 @@ struct process *host_gabion(const char *format, ...)
     va_end(arguments);
     await_power();
     trace(TRACE_STEPS, "gabion %s", line);
-    for (char *rest = line; rest != NULL;) {
+    for (char *rest = line; rest != nullptr;) {
         assert(n + 1 < WORDS_MAX);
         argv[n++] = strsep(&rest, " ");
     }

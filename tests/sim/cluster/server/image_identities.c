@@ -35,12 +35,13 @@ static int check_file(const char *path,
     char line[64];
     int rc;
 
-    if (file == NULL) {
+    if (file == nullptr) {
         return server_files_describe(-errno, path, msg);
     }
-    rc = fgets(line, sizeof line, file) != NULL && strcmp(line, expected) == 0
-             ? 0
-             : -EINVAL;
+    rc =
+        fgets(line, sizeof line, file) != nullptr && strcmp(line, expected) == 0
+            ? 0
+            : -EINVAL;
     (void)fclose(file);
     return server_files_describe(rc, path, msg);
 }
@@ -55,7 +56,7 @@ int sim_authority_load(const char *path,
                        struct authority **ret_authority,
                        struct errmsg *msg)
 {
-    *ret_authority = NULL;
+    *ret_authority = nullptr;
     return check_file(path, AUTHORITY, msg);
 }
 
@@ -74,7 +75,7 @@ int sim_identity_load(const char *path,
                       struct identity **ret_identity,
                       struct errmsg *msg)
 {
-    *ret_identity = NULL;
+    *ret_identity = nullptr;
     return check_file(path, IDENTITY, msg);
 }
 
@@ -97,7 +98,7 @@ int sim_daemon_options_read(const char *path,
     int rc = real_options_read(path, ret_options, msg);
 
     free(ret_options->authority);
-    ret_options->authority = NULL;
+    ret_options->authority = nullptr;
     ret_options->has_metrics = true;
     return rc;
 }

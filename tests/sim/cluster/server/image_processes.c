@@ -63,7 +63,7 @@ pid_t sim_subprocess_start(const struct child *child, int *ret_output)
         (uintptr_t)child->main - (uintptr_t)image_processes_enter, child
     };
 
-    *ret_output = child->name != NULL ? reserve_descriptor() : -1;
+    *ret_output = child->name != nullptr ? reserve_descriptor() : -1;
     return family_fork("image_processes_enter", &launch, *ret_output);
 }
 
@@ -119,7 +119,7 @@ int sim_server_programs_run_tool(const char *const *words,
     const char *argv[HOST_DISKS_MAX + 4] = { "gabion-storaged" };
     const struct process *tool;
 
-    for (size_t i = 0; words[i] != NULL; i++) {
+    for (size_t i = 0; words[i] != nullptr; i++) {
         argv[i + 1] = words[i];
     }
     tool = family_run_tool(argv);
@@ -160,13 +160,13 @@ int sim_host_control_call(const char *dir,
 
     call = malloc(sizeof *call);
     (void)dir;
-    assert(call != NULL);
+    assert(call != nullptr);
     *call = (struct control_call){ .caller = process_self(),
                                    .request = *request,
                                    .rc = -EHOSTUNREACH,
                                    .msg = { "the server has not replied" } };
     family_control()->pending = call;
-    while (listener != NULL && listener->is_alive && !call->has_reply) {
+    while (listener != nullptr && listener->is_alive && !call->has_reply) {
         (void)thread_wait(&listener->changed, NEVER);
     }
     *msg = call->msg;
@@ -178,8 +178,8 @@ int sim_host_control_accept(int listener, struct host_request *ret_request)
     struct control_socket *control = family_control();
     struct control_call *call = control->pending;
 
-    control->pending = NULL;
-    if (call == NULL || !call->caller->is_alive) {
+    control->pending = nullptr;
+    if (call == nullptr || !call->caller->is_alive) {
         return -EAGAIN;
     }
     control->accepted = call;

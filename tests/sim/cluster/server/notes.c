@@ -90,7 +90,7 @@ static struct mount *start_mount(const char *name, enum mount_kind kind)
 void notes_start(const char *seeds)
 {
     mounts_set_seeds(seeds);
-    (void)thread_start(NULL, "writer", keep_writing,
+    (void)thread_start(nullptr, "writer", keep_writing,
                        start_mount("mount1", MOUNT_BY_SEED));
 }
 

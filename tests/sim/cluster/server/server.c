@@ -45,10 +45,10 @@ static unsigned n_fewest; /* disks that the default policy needs */
 static enum margin read_margin(const struct process *status)
 {
     if (strstr(status->output, "either node may fail without data loss") !=
-        NULL) {
+        nullptr) {
         return MARGIN_MIRROR;
     }
-    return strstr(status->output, " may fail without data loss") != NULL
+    return strstr(status->output, " may fail without data loss") != nullptr
                ? MARGIN_ONE
                : MARGIN_NONE;
 }
@@ -82,7 +82,7 @@ static unsigned find_node(const struct drive *drive)
         const json_t *node = json_array_get(nodes, i);
         const char *path = json_string_value(json_object_get(node, "disk"));
 
-        if (path != NULL && strcmp(path, drive->path) == 0 &&
+        if (path != nullptr && strcmp(path, drive->path) == 0 &&
             json_is_true(json_object_get(node, "up"))) {
             id = json_integer_value(json_object_get(node, "id"));
         }
@@ -106,7 +106,7 @@ static void detach_in_trial(const struct drive *drive)
 
     while ((command = host_gabion("disk detach %s", drive->path))->status !=
                0 &&
-           strstr(command->last_error, "needs to be detached") == NULL) {
+           strstr(command->last_error, "needs to be detached") == nullptr) {
         if (now_ns() > end_ns) {
             sim_fail("promise is broken", "either disk may fail, but: %s",
                      command->last_error);
@@ -146,7 +146,7 @@ static const char *run_trial(void *rng)
 static void await_trial(void *context)
 {
     static const char *const spared[] = { "systemd", "child", "writer",
-                                          "mount1", NULL };
+                                          "mount1", nullptr };
     struct rng *rng = context;
 
     (void)thread_wait(&change_ended,
@@ -163,7 +163,7 @@ static void plan_trial(struct rng *rng)
         struct rng *kept = sim_alloc(sizeof *kept);
 
         *kept = own;
-        (void)thread_start(NULL, "trial", await_trial, kept);
+        (void)thread_start(nullptr, "trial", await_trial, kept);
     }
 }
 
@@ -182,8 +182,8 @@ static void change(char *line, const char *done, struct rng *rng)
         const struct process *command = host_gabion("%s", line);
 
         if (command->status == 0 ||
-            (!is_first && done != NULL &&
-             strstr(command->last_error, done) != NULL)) {
+            (!is_first && done != nullptr &&
+             strstr(command->last_error, done) != nullptr)) {
             break;
         }
         if (now_ns() > end_ns) {
@@ -205,7 +205,7 @@ static void introduce(const struct drive *drive,
                       const char *option,
                       struct rng *rng)
 {
-    if (option == NULL || !rng_one_in(rng, 4)) {
+    if (option == nullptr || !rng_one_in(rng, 4)) {
         change(line, "is not empty, it has node", rng);
         /* Until the owner lists the disk, the machine remembers its path. */
         if (choose_flag("server.lists_new_disks", 50)) {
@@ -226,7 +226,7 @@ static void introduce(const struct drive *drive,
 static void detach(const struct drive *drive, struct rng *rng)
 {
     report_count("server.detach");
-    change(sim_format("disk detach %s", drive->path), NULL, rng);
+    change(sim_format("disk detach %s", drive->path), nullptr, rng);
     notes_check("on one of two disks");
 }
 
@@ -241,10 +241,10 @@ static void replace(struct drive **place,
 
     *place = host_new_drive(path);
     introduce(*place,
-              path != NULL
+              path != nullptr
                   ? sim_format("disk replace %s", path)
                   : sim_format("disk replace %s %s", old->path, (*place)->path),
-              is_working ? NULL : "--replace", rng);
+              is_working ? nullptr : "--replace", rng);
     notes_check("after a replacement");
 }
 
@@ -334,7 +334,7 @@ static bool source_vanishes(enum margin margin, struct rng *rng)
     sim_host.may_refuse = true;
     host_pull(second, rng);
     if (strstr(host_gabion("disk detach %s", second->path)->output,
-               "All data has one copy") != NULL) {
+               "All data has one copy") != nullptr) {
         notes_check("on a disk that was catching up");
     }
     host_plug(second);
@@ -353,7 +353,7 @@ static bool disk_dies(enum margin margin, struct rng *rng)
     }
     report_count("fault.server_disk_dies");
     (void)lose(old, margin, rng);
-    replace(place, moves ? NULL : old->path, false, rng);
+    replace(place, moves ? nullptr : old->path, false, rng);
     if (moves && rng_one_in(rng, 2)) {
         report_count("fault.server_replaced_disk_returns");
         host_plug(old);
@@ -368,7 +368,7 @@ static bool replace_working_disk(enum margin margin, struct rng *rng)
     }
     report_count("server.replace_working");
     (void)await_status(true);
-    replace(pick(rng), NULL, true, rng);
+    replace(pick(rng), nullptr, true, rng);
     return true;
 }
 
@@ -382,7 +382,7 @@ static bool add_disk(enum margin margin, struct rng *rng)
     }
     report_count("server.add");
     (void)await_status(true);
-    drive = host_new_drive(NULL);
+    drive = host_new_drive(nullptr);
     sim_host.drives[sim_host.n_drives++] = drive;
     introduce(drive, sim_format("disk add %s", drive->path), "--add", rng);
     return true;
@@ -405,7 +405,7 @@ static bool remove_disk(enum margin margin, struct rng *rng)
     if (node == 0) {
         sim_fail("status lacks a disk", "%s", drive->path);
     }
-    change(sim_format("node drain %u", node), NULL, rng);
+    change(sim_format("node drain %u", node), nullptr, rng);
     change(sim_format("node remove %u", node), "no node", rng);
     *place = sim_host.drives[--sim_host.n_drives];
     host_list_drives();

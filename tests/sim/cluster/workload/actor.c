@@ -86,13 +86,13 @@ void actor_fail(struct actor *actor,
                 struct handle *handle,
                 int rc)
 {
-    bool is_refused = call->file == NULL && rc == -ENOSPC;
+    bool is_refused = call->file == nullptr && rc == -ENOSPC;
 
     report_count("error.%s", strerrorname_np(-rc));
     call_end(call, is_refused ? CALL_REFUSED : CALL_IN_DOUBT);
     actor->failed = call;
     actor->error = rc;
-    if (handle != NULL) {
+    if (handle != nullptr) {
         handle->has_failed = true;
         calls_fail(call, handle->inode);
     }
@@ -148,7 +148,7 @@ bool handle_close(struct actor *actor, struct handle *handle)
     struct call *call;
     bool is_done;
 
-    if (inode == NULL) {
+    if (inode == nullptr) {
         return true;
     }
     call = actor_begin(actor, "close #%u", inode->tag);
@@ -160,6 +160,6 @@ bool handle_close(struct actor *actor, struct handle *handle)
     if (is_done && handle->is_creator) {
         inode->is_new = false;
     }
-    handle->inode = NULL;
+    handle->inode = nullptr;
     return is_done;
 }

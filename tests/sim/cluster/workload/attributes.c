@@ -37,8 +37,9 @@ static bool may_be_nameless(const struct inode *inode, const struct call *call)
     struct call *link = inode->naming;
 
     return inode_may_be_gone(inode, -ENOENT) ||
-           (inode->is_draft && (link == NULL || link->end_ns > call->begin_ns ||
-                                call_is_at_risk(link)));
+           (inode->is_draft &&
+            (link == nullptr || link->end_ns > call->begin_ns ||
+             call_is_at_risk(link)));
 }
 
 void attributes_expect(struct inode *inode,
@@ -220,7 +221,7 @@ void attributes_read_xattrs(struct actor *actor, struct handle *handle)
     }
     for (unsigned i = 0; i < N_XATTRS; i++) {
         bool is_listed = memmem(list, (size_t)rc, xattr_names[i],
-                                strlen(xattr_names[i])) != NULL;
+                                strlen(xattr_names[i])) != nullptr;
 
         cell_expect_any(&handle->inode->attributes[ATTRIBUTE_XATTR + i], call,
                         is_listed ? VALUES_NONZERO : values_of(0));

@@ -56,8 +56,9 @@ static bool is_buffered(const struct call *call,
                         const struct call *other,
                         const struct inode *file)
 {
-    return file != NULL && call->file == file && call->finished_ns == NEVER &&
-           call->safe_ns == NEVER && call_shares_mount(call, other);
+    return file != nullptr && call->file == file &&
+           call->finished_ns == NEVER && call->safe_ns == NEVER &&
+           call_shares_mount(call, other);
 }
 
 void call_mark_change(struct call *call)
@@ -69,7 +70,7 @@ void call_mark_change(struct call *call)
     report_count("work.change");
     call->dirty_ns = call->begin_ns;
     for (const struct call *old = newest_change;
-         old != NULL && call->file != NULL; old = old->older) {
+         old != nullptr && call->file != nullptr; old = old->older) {
         if (is_buffered(old, call, call->file)) {
             call->dirty_ns = old->begin_ns;
         }
@@ -106,23 +107,23 @@ void call_end(struct call *call, enum outcome outcome)
     if (outcome != CALL_DONE || !call->is_change) {
         return;
     }
-    if (call->file == NULL) {
+    if (call->file == nullptr) {
         call->finished_ns = call->end_ns;
     }
     if (mount->kind == MOUNT_GATEWAY || mount->options.sync ||
-        (!mount->options.leases && call->file == NULL)) {
+        (!mount->options.leases && call->file == nullptr)) {
         call->safe_ns = MIN(call->safe_ns, call->end_ns);
     } else if (call->end_ns - call->begin_ns < LOCAL_NS) {
         changer = mount;
-        thread_wake_all(&changed[call->file != NULL ? CHANGE_OF_DATA
-                                 : call->is_removal ? CHANGE_REMOVAL
-                                                    : CHANGE_OTHER]);
+        thread_wake_all(&changed[call->file != nullptr ? CHANGE_OF_DATA
+                                 : call->is_removal    ? CHANGE_REMOVAL
+                                                       : CHANGE_OTHER]);
     }
 }
 
 const struct mount *calls_await_change(enum change_kind kind, int64_t until_ns)
 {
-    return thread_wait(&changed[kind], until_ns) ? changer : NULL;
+    return thread_wait(&changed[kind], until_ns) ? changer : nullptr;
 }
 
 int64_t call_deadline_ns(const struct call *call)
@@ -136,11 +137,11 @@ static bool may_be_stuck(const struct call *call)
 {
     int64_t from_ns = call->dirty_ns - AFTERMATH_NS;
 
-    return !run_is_tolerant() && call->file != NULL &&
+    return !run_is_tolerant() && call->file != nullptr &&
            call->finished_ns == NEVER &&
-           (events_between(EVENT_DISK_FULL, NULL, from_ns, now_ns()) ||
+           (events_between(EVENT_DISK_FULL, nullptr, from_ns, now_ns()) ||
             (now_ns() - call->dirty_ns >= call->mount->options.timeout_ns &&
-             events_between(EVENT_OUTAGE | EVENT_MOUNT_PAUSED, NULL, from_ns,
+             events_between(EVENT_OUTAGE | EVENT_MOUNT_PAUSED, nullptr, from_ns,
                             now_ns())));
 }
 
@@ -186,15 +187,15 @@ static bool is_implied(const struct call *old, const struct call *seen)
 
 void call_reveal(struct call *call, const struct moment *moment)
 {
-    for (struct call *old = call; old != NULL; old = old->older) {
-        bool is_known = moment != NULL ? (old->snapshots & moment->bit) != 0
-                                       : old->safe_ns != NEVER;
+    for (struct call *old = call; old != nullptr; old = old->older) {
+        bool is_known = moment != nullptr ? (old->snapshots & moment->bit) != 0
+                                          : old->safe_ns != NEVER;
 
         if (is_known ||
-            (old == call ? call->file != NULL : !is_implied(old, call))) {
+            (old == call ? call->file != nullptr : !is_implied(old, call))) {
             continue;
         }
-        if (moment != NULL) {
+        if (moment != nullptr) {
             old->snapshots |= moment->bit;
         } else {
             set_safe(old);
@@ -206,7 +207,7 @@ void call_reveal(struct call *call, const struct moment *moment)
  * another descriptor. */
 void calls_close(const struct call *close, const struct inode *file)
 {
-    for (struct call *old = newest_change; old != NULL; old = old->older) {
+    for (struct call *old = newest_change; old != nullptr; old = old->older) {
         if (!is_buffered(old, close, file) || old->end_ns > close->begin_ns) {
             continue;
         }
@@ -227,7 +228,7 @@ void calls_sync(const struct call *sync,
                 const struct inode *inode,
                 int64_t clean_ns)
 {
-    for (struct call *old = newest_change; old != NULL; old = old->older) {
+    for (struct call *old = newest_change; old != nullptr; old = old->older) {
         if (!call_shares_mount(old, sync) || old->outcome != CALL_DONE ||
             old->end_ns > sync->begin_ns) {
             continue;
@@ -239,7 +240,7 @@ void calls_sync(const struct call *sync,
         } else if (old->safe_ns == NEVER && old->finished_ns < sync->begin_ns &&
                    !contact_may_have_skipped(sync->mount, sync->begin_ns)) {
             call_save(old);
-            if (old->file == NULL && old->begin_ns > clean_ns) {
+            if (old->file == nullptr && old->begin_ns > clean_ns) {
                 set_safe(old);
             }
         }
@@ -249,7 +250,7 @@ void calls_sync(const struct call *sync,
 /* mount.md, "`sync` and `syncfs`". */
 void calls_sync_mount(const struct call *sync)
 {
-    for (struct call *old = newest_change; old != NULL; old = old->older) {
+    for (struct call *old = newest_change; old != nullptr; old = old->older) {
         if (call_shares_mount(old, sync) && old->end_ns < sync->begin_ns &&
             old->safe_ns == NEVER) {
             call_save(old);
@@ -259,7 +260,7 @@ void calls_sync_mount(const struct call *sync)
 
 void calls_fail(const struct call *failed, const struct inode *file)
 {
-    for (struct call *old = newest_change; old != NULL; old = old->older) {
+    for (struct call *old = newest_change; old != nullptr; old = old->older) {
         if (is_buffered(old, failed, file)) {
             old->is_at_risk = true;
             old->is_unopposed = false;
@@ -269,10 +270,11 @@ void calls_fail(const struct call *failed, const struct inode *file)
 
 void calls_age(void)
 {
-    if (events_between(EVENT_DELAY, NULL, now_ns() - AFTERMATH_NS, now_ns())) {
+    if (events_between(EVENT_DELAY, nullptr, now_ns() - AFTERMATH_NS,
+                       now_ns())) {
         return;
     }
-    for (struct call *old = newest_change; old != NULL; old = old->older) {
+    for (struct call *old = newest_change; old != nullptr; old = old->older) {
         if (old->end_ns <
             now_ns() - old->mount->options.writeback_ns - WRITEBACK_NS) {
             call_save(old);
@@ -282,7 +284,7 @@ void calls_age(void)
 
 bool calls_were_at_risk(void)
 {
-    for (struct call *old = newest_change; old != NULL; old = old->older) {
+    for (struct call *old = newest_change; old != nullptr; old = old->older) {
         if (call_is_at_risk(old)) {
             return true;
         }
@@ -296,7 +298,7 @@ int64_t calls_unreported_ns(const struct call *call,
 {
     int64_t ns = call->begin_ns;
 
-    for (const struct call *old = newest_change; old != NULL;
+    for (const struct call *old = newest_change; old != nullptr;
          old = old->older) {
         if (old->file == file && call_shares_mount(old, call) &&
             (old->is_at_risk || old->safe_ns > call->begin_ns)) {
@@ -310,9 +312,9 @@ bool calls_were_held_up(const struct call *call,
                         const struct inode *file,
                         int64_t limit_ns)
 {
-    for (struct call *old = newest_change; old != NULL; old = old->older) {
-        if (old->file != NULL && call_shares_mount(old, call) &&
-            (file == NULL || old->file == file) &&
+    for (struct call *old = newest_change; old != nullptr; old = old->older) {
+        if (old->file != nullptr && call_shares_mount(old, call) &&
+            (file == nullptr || old->file == file) &&
             (call_is_at_risk(old) ||
              MIN(old->safe_ns, now_ns()) - old->dirty_ns >= limit_ns)) {
             return true;
@@ -340,7 +342,8 @@ void call_print(struct call *call, FILE *file)
         (void)fprintf(file, "%s%s", outcomes[call->outcome],
                       call_is_at_risk(call) ? ", at risk" : "");
         call_print_time(", closed ",
-                        call->file != NULL ? call->finished_ns : NEVER, file);
+                        call->file != nullptr ? call->finished_ns : NEVER,
+                        file);
         call_print_time(", safe ", call->safe_ns, file);
     }
 }

@@ -24,7 +24,7 @@ static struct version *add_version(struct cell *cell,
         .cell = cell,
         .call = call,
         .values = values,
-        .confirmed_ns = call != NULL ? NEVER : 0,
+        .confirmed_ns = call != nullptr ? NEVER : 0,
         .dead_ns = NEVER,
         .older = cell->newest,
     };
@@ -35,12 +35,12 @@ static struct version *add_version(struct cell *cell,
 void cell_init(struct cell *cell, char *name)
 {
     cell->name = name;
-    (void)add_version(cell, NULL, values_of(0));
+    (void)add_version(cell, nullptr, values_of(0));
 }
 
 struct version *cell_set(struct cell *cell, struct call *call, uint32_t value)
 {
-    return cell_copy(cell, call, NULL, values_of(value));
+    return cell_copy(cell, call, nullptr, values_of(value));
 }
 
 struct version *cell_copy(struct cell *cell,
@@ -73,7 +73,7 @@ static bool is_relevant(const struct version *version,
     const struct call *call = version->call;
 
     return version->dead_ns > begin_ns &&
-           (call == NULL ||
+           (call == nullptr ||
             (call->begin_ns < end_ns && call->outcome != CALL_REFUSED));
 }
 
@@ -82,13 +82,13 @@ static void collect(const struct cell *cell,
                     const struct call *call,
                     struct values *values)
 {
-    for (struct version *v = cell->newest; v != NULL; v = v->older) {
+    for (struct version *v = cell->newest; v != nullptr; v = v->older) {
         if (v->call == call || v->visit == n_visits ||
             !is_relevant(v, call->begin_ns, call_deadline_ns(call))) {
             continue;
         }
         v->visit = n_visits;
-        if (v->source != NULL) {
+        if (v->source != nullptr) {
             collect(v->source, v->call, values);
         } else {
             values_add(values, &v->values);
@@ -100,7 +100,7 @@ static struct values values_now(const struct version *version)
 {
     struct values values = { 0 };
 
-    if (version->source == NULL) {
+    if (version->source == nullptr) {
         return version->values;
     }
     n_visits++;
@@ -111,14 +111,14 @@ static struct values values_now(const struct version *version)
 /* By when it was certainly at the nodes. */
 static int64_t safe_ns(const struct version *version)
 {
-    return version->call == NULL || version->is_optional
+    return version->call == nullptr || version->is_optional
                ? version->confirmed_ns
                : MIN(version->confirmed_ns, version->call->safe_ns);
 }
 
 static bool is_certain(const struct version *version)
 {
-    return version->call != NULL && version->call->outcome == CALL_DONE &&
+    return version->call != nullptr && version->call->outcome == CALL_DONE &&
            !version->is_optional && !call_is_at_risk(version->call);
 }
 
@@ -137,7 +137,7 @@ static int64_t position_ns(const struct version *version)
 {
     int64_t ns;
 
-    if (version->call == NULL) {
+    if (version->call == nullptr) {
         return 0;
     }
     if (version->is_side_effect && call_is_at_risk(version->call)) {
@@ -145,8 +145,8 @@ static int64_t position_ns(const struct version *version)
     }
     ns = call_deadline_ns(version->call);
     if (version->cell->is_entry && call_is_at_risk(version->call)) {
-        for (const struct version *v = version->cell->newest; v->call != NULL;
-             v = v->older) {
+        for (const struct version *v = version->cell->newest;
+             v->call != nullptr; v = v->older) {
             if (v->call->outcome != CALL_REFUSED &&
                 !call_shares_mount(v->call, version->call) &&
                 (v->values.has_zero ||
@@ -166,7 +166,7 @@ static bool is_included(const struct version *version, const struct view *view)
 {
     const struct moment *moment = view->call->moment;
 
-    if (moment == NULL || version->call == NULL) {
+    if (moment == nullptr || version->call == nullptr) {
         return effective_ns(version) < view->begin_ns;
     }
     return safe_ns(version) < view->begin_ns ||
@@ -181,7 +181,7 @@ static bool precedes(const struct version *a,
                      const struct version *b)
 {
     return a->successor == b || a_position_ns < b->call->begin_ns ||
-           (a->call != NULL && call_shares_mount(a->call, b->call) &&
+           (a->call != nullptr && call_shares_mount(a->call, b->call) &&
             call_deadline_ns(a->call) < b->call->begin_ns) ||
            effective_ns(a) < b->current_ns;
 }
@@ -195,12 +195,12 @@ static bool is_visible(struct version *version, const struct view *view)
 
     if (call == view->call ||
         !is_relevant(version, view->begin_ns, view->end_ns) ||
-        (call != NULL && call->is_fenced &&
+        (call != nullptr && call->is_fenced &&
          !call_shares_mount(call, view->call))) {
         return false;
     }
     ns = position_ns(version);
-    for (const struct version *v = version->cell->newest; v->call != NULL;
+    for (const struct version *v = version->cell->newest; v->call != nullptr;
          v = v->older) {
         if (v == version || !is_relevant(v, 0, view->end_ns) ||
             !is_included(v, view) || !precedes(version, ns, v)) {
@@ -226,8 +226,8 @@ static struct view view_of(struct call *call)
 
     return (struct view){
         .call = call,
-        .begin_ns = moment != NULL ? moment->begin_ns : call->begin_ns,
-        .end_ns = moment != NULL ? moment->end_ns : call->end_ns,
+        .begin_ns = moment != nullptr ? moment->begin_ns : call->begin_ns,
+        .end_ns = moment != nullptr ? moment->end_ns : call->end_ns,
     };
 }
 
@@ -236,7 +236,7 @@ struct values cell_possible(struct cell *cell, struct call *call)
     struct view view = view_of(call);
     struct values possible = { 0 };
 
-    for (struct version *v = cell->newest; v != NULL; v = v->older) {
+    for (struct version *v = cell->newest; v != nullptr; v = v->older) {
         if (is_visible(v, &view)) {
             struct values values = values_now(v);
 
@@ -248,7 +248,7 @@ struct values cell_possible(struct cell *cell, struct call *call)
 
 bool cell_may_change(const struct cell *cell, const struct call *call)
 {
-    for (const struct version *v = cell->newest; v != NULL; v = v->older) {
+    for (const struct version *v = cell->newest; v != nullptr; v = v->older) {
         if (is_relevant(v, call->begin_ns, call->end_ns) &&
             effective_ns(v) > call->begin_ns) {
             return true;
@@ -266,7 +266,7 @@ void cell_resolve(struct version *version)
                   version->values);
     }
     version->values = values_common(&found, &version->values);
-    version->source = NULL;
+    version->source = nullptr;
 }
 
 /* Whether the call could not have found `values` if the version were still in
@@ -275,7 +275,7 @@ static bool is_evidence(const struct version *version,
                         const struct view *view,
                         const struct values *values)
 {
-    for (const struct version *v = version->cell->newest; v != NULL;
+    for (const struct version *v = version->cell->newest; v != nullptr;
          v = v->older) {
         if (v != version && v->call != view->call &&
             is_relevant(v, version->call->begin_ns, view->end_ns) &&
@@ -295,10 +295,11 @@ static void learn(struct version *version,
     struct call *call = version->call;
 
     /* The parts of a write set some cells more than once. */
-    if (call == NULL || (call->file != NULL && call->end_ns > view->begin_ns)) {
+    if (call == nullptr ||
+        (call->file != nullptr && call->end_ns > view->begin_ns)) {
         return;
     }
-    if (moment != NULL) {
+    if (moment != nullptr) {
         if (!is_included(version, view) && is_evidence(version, view, values)) {
             call_reveal(call, moment);
         }
@@ -310,7 +311,7 @@ static void learn(struct version *version,
         !call_shares_mount(call, view->call)) {
         version->confirmed_ns = now_ns();
         if (is_evidence(version, view, values)) {
-            call_reveal(call, NULL);
+            call_reveal(call, nullptr);
         }
     }
 }
@@ -322,15 +323,15 @@ static void observe(struct cell *cell,
                     struct version *successor)
 {
     struct view view = view_of(call);
-    struct version *match = NULL;
+    struct version *match = nullptr;
     unsigned n_matches = 0;
 
-    for (struct version *v = cell->newest; v != NULL; v = v->older) {
+    for (struct version *v = cell->newest; v != nullptr; v = v->older) {
         struct values offered;
 
         if (!is_visible(v, &view) ||
-            (successor != NULL && is_certain(successor) &&
-             v->successor != NULL && is_certain(v->successor))) {
+            (successor != nullptr && is_certain(successor) &&
+             v->successor != nullptr && is_certain(v->successor))) {
             continue;
         }
         offered = values_now(v);
@@ -339,21 +340,21 @@ static void observe(struct cell *cell,
             n_matches++;
         }
     }
-    if (match == NULL) {
-        cell_fail(call->moment != NULL ? "wrong snapshot"
-                  : cell->is_entry     ? "wrong name"
-                                       : "wrong content",
+    if (match == nullptr) {
+        cell_fail(call->moment != nullptr ? "wrong snapshot"
+                  : cell->is_entry        ? "wrong name"
+                                          : "wrong content",
                   cell, call, *values);
     }
     if (n_matches == 1) {
         learn(match, &view, values);
-        match->successor = successor != NULL ? successor : match->successor;
+        match->successor = successor != nullptr ? successor : match->successor;
     }
 }
 
 void cell_expect_any(struct cell *cell, struct call *call, struct values values)
 {
-    observe(cell, call, &values, NULL);
+    observe(cell, call, &values, nullptr);
 }
 
 void cell_expect(struct cell *cell, struct call *call, uint32_t value)
@@ -394,14 +395,14 @@ void cell_fail(const char *check,
     size_t size;
     FILE *file = open_memstream(&text, &size);
 
-    assert(file != NULL);
+    assert(file != nullptr);
     call_print(call, file);
     (void)fprintf(file, ": %s is ", cell->name);
     values_print(&found, file);
     (void)fputs(", expected ", file);
     values_print(&possible, file);
     for (const struct version *v = cell->newest;
-         v != NULL && v->call != NULL && n_printed < VERSIONS_PRINTED;
+         v != nullptr && v->call != nullptr && n_printed < VERSIONS_PRINTED;
          v = v->older) {
         if (is_relevant(v, 0, view.end_ns)) {
             (void)fputs("\n    ", file);

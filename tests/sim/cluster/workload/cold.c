@@ -21,7 +21,7 @@ static void read_directory(struct actor *actor,
     struct sys_entry *entries;
     int n = names_list(actor, directory, &entries);
 
-    for (int i = 0; i < n && actor->failed == NULL; i++) {
+    for (int i = 0; i < n && actor->failed == nullptr; i++) {
         struct handle opened;
         struct place place;
 

@@ -99,13 +99,13 @@ void data_read(struct actor *actor, struct handle *handle, struct span span)
                                     span.first, span.end);
     size_t size = size_of(inode, span);
     char *bytes = sim_alloc(size);
-    int rc = actor->program != NULL
+    int rc = actor->program != nullptr
                  ? sys_pread(actor->program, handle->fd, bytes, size,
                              span.first * inode->record_size)
                  : gateway_get(actor->mount, handle->path, bytes, size);
 
     /* A gateway reads one version of a file, and fails if that is replaced. */
-    if ((actor->program != NULL || rc != -ESTALE) &&
+    if ((actor->program != nullptr || rc != -ESTALE) &&
         actor_end(actor, call, handle, rc)) {
         expect_records(actor, call, inode, span, bytes, (size_t)rc);
     }
@@ -316,7 +316,7 @@ bool data_open_empty(struct actor *actor,
     handle_init(ret_handle, call, fd, O_RDWR);
     ret_handle->inode = file->inode;
     if (!actor_end(actor, call, ret_handle, fd)) {
-        ret_handle->inode = NULL;
+        ret_handle->inode = nullptr;
     }
     return fd >= 0;
 }
@@ -353,8 +353,8 @@ void data_copy(struct actor *actor,
     struct inode *inode = to->inode;
     size_t unit = inode->record_size;
     struct call *call = data_begin(actor, to, "copy to", span);
-    struct version *records[RECORDS_MAX] = { NULL };
-    struct version *reaches[RECORDS_MAX] = { NULL };
+    struct version *records[RECORDS_MAX] = { nullptr };
+    struct version *reaches[RECORDS_MAX] = { nullptr };
     size_t end;
     int rc;
 
@@ -377,9 +377,9 @@ void data_copy(struct actor *actor,
         if (i * unit >= end) {
             cell_withdraw(reaches[i]);
         }
-        if (records[i] != NULL && i * unit >= end) {
+        if (records[i] != nullptr && i * unit >= end) {
             cell_withdraw(records[i]);
-        } else if (records[i] != NULL) {
+        } else if (records[i] != nullptr) {
             cell_resolve(records[i]);
             records[i]->is_optional = (i + 1) * unit > end;
         }

@@ -140,7 +140,7 @@ void documents_put(struct actor *actor)
     size_t size = (size_t)rng_scale(&actor->rng, 256, (int64_t)size_max);
     bool is_exclusive = actor_one_in(actor, 6);
 
-    if (actor->program == NULL) {
+    if (actor->program == nullptr) {
         put_whole(actor, &place, size, is_exclusive);
     } else if (actor_one_in(actor, 3)) {
         write_and_link(actor, &place, size, is_exclusive);
@@ -154,7 +154,7 @@ static int read_whole(struct actor *actor, const char *path, char *ret_bytes)
     int fd;
     int rc;
 
-    if (actor->program == NULL) {
+    if (actor->program == nullptr) {
         return gateway_get(actor->mount, path, ret_bytes, size_max);
     }
     fd = sys_open(actor->program, path, O_RDONLY, 0);
@@ -177,7 +177,7 @@ static void expect_version(const struct place *place,
     for (uint32_t tag = inodes_count(); is_whole && tag > 0; tag--) {
         const struct version *record = inode_get(tag)->records[0].newest;
 
-        if (record != NULL && record->values.others[0] == stamp) {
+        if (record != nullptr && record->values.others[0] == stamp) {
             cell_expect(place->cell, call, tag);
             return;
         }
@@ -191,7 +191,7 @@ static void get(struct actor *actor, unsigned index)
     struct call *call = actor_begin(actor, "get %s", place.cell->name);
     char *bytes = sim_alloc(size_max);
     int rc = read_whole(actor, place.path, bytes);
-    bool is_replaced = rc == -ESTALE && actor->program == NULL &&
+    bool is_replaced = rc == -ESTALE && actor->program == nullptr &&
                        cell_may_change(place.cell, call);
 
     if (!is_replaced && names_end(actor, call, &place, rc)) {

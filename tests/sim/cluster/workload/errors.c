@@ -47,12 +47,12 @@ static bool has_setback(const struct failure *f,
 
 static bool follows(unsigned kinds, int64_t from_ns)
 {
-    return events_between(kinds, NULL, from_ns, now_ns());
+    return events_between(kinds, nullptr, from_ns, now_ns());
 }
 
 static bool is_writer(const struct handle *handle)
 {
-    return handle != NULL && (handle->flags & O_ACCMODE) != O_RDONLY;
+    return handle != nullptr && (handle->flags & O_ACCMODE) != O_RDONLY;
 }
 
 static bool stores(const struct failure *f)
@@ -153,7 +153,7 @@ static bool has_discarded(const struct failure *f,
 
 static bool has_discarded_data(const struct failure *f)
 {
-    return stores(f) && (f->inode != NULL || f->call->has_own_files) &&
+    return stores(f) && (f->inode != nullptr || f->call->has_own_files) &&
            has_discarded(f, f->inode, f->dirty_ns);
 }
 
@@ -161,7 +161,7 @@ static bool protects_originals(const struct failure *f)
 {
     int64_t from_ns = f->call->begin_ns - PROTECTION_NS;
 
-    return f->call->is_change && (has_discarded(f, NULL, from_ns) ||
+    return f->call->is_change && (has_discarded(f, nullptr, from_ns) ||
                                   contact_may_have_expired(f->mount, from_ns));
 }
 
@@ -187,7 +187,7 @@ static bool syncs_first_after_expiry(const struct failure *f)
 /* A successor does not know which descriptors the loss had concerned. */
 static bool inherits_loss(const struct failure *f)
 {
-    int64_t from_ns = f->inode != NULL && f->inode->synced_by == f->mount
+    int64_t from_ns = f->inode != nullptr && f->inode->synced_by == f->mount
                           ? f->inode->synced_ns
                           : 0;
 
@@ -199,21 +199,21 @@ static bool inherits_loss(const struct failure *f)
 /* Another descriptor may have the lock. No fsync ends a fence. */
 static bool is_fenced(const struct failure *f)
 {
-    return f->inode != NULL && f->inode->was_locked &&
+    return f->inode != nullptr && f->inode->was_locked &&
            contact_may_have_expired(f->mount, stores(f) ? 0 : f->opened_ns);
 }
 
 /* The session had kept the inode, or has not created it. */
 static bool has_lost_file(const struct failure *f)
 {
-    return f->inode != NULL &&
+    return f->inode != nullptr &&
            contact_may_have_expired(f->mount, f->opened_ns) &&
            inode_may_be_gone(f->inode, -ESTALE);
 }
 
 static bool is_removed_late(const struct failure *f)
 {
-    return is_writer(f->handle) && f->inode != NULL &&
+    return is_writer(f->handle) && f->inode != nullptr &&
            inode_may_be_removed_late(f->inode, f->mount);
 }
 
@@ -329,17 +329,17 @@ static const struct excuse *find_excuse(const struct call *call,
                                         const struct handle *handle,
                                         int error)
 {
-    struct failure f = { call, call->mount,    handle,
-                         NULL, call->begin_ns, call->begin_ns };
+    struct failure f = { call,    call->mount,    handle,
+                         nullptr, call->begin_ns, call->begin_ns };
 
     if (run_is_tolerant()) {
-        return NULL;
+        return nullptr;
     }
-    if (handle != NULL) {
+    if (handle != nullptr) {
         f.inode = handle->inode;
         f.opened_ns = handle->fd >= 0 ? handle->opened_ns : call->begin_ns;
     }
-    if (f.inode != NULL && stores(&f)) {
+    if (f.inode != nullptr && stores(&f)) {
         f.dirty_ns = calls_unreported_ns(call, f.inode, handle->synced_ns);
     }
     /* A mount reports it as ETIMEDOUT (client/api/fs_whole.h). */
@@ -351,16 +351,16 @@ static const struct excuse *find_excuse(const struct call *call,
             return &excuses[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static bool use(const struct excuse *excuse)
 {
-    if (excuse != NULL) {
+    if (excuse != nullptr) {
         report_count("excuse.%s", excuse->name);
         trace(TRACE_STEPS, "excused by %s", excuse->source);
     }
-    return excuse != NULL;
+    return excuse != nullptr;
 }
 
 bool error_is_allowed(const struct call *call,
@@ -386,10 +386,10 @@ void errors_count_excusable(const struct call *call,
     report_count("calls.in_faults.%s",
                  run_is_tolerant() ? "tolerant" : "harsh");
     excuse = find_excuse(call, handle, ANY_ERROR);
-    if (excuse != NULL) {
+    if (excuse != nullptr) {
         report_count("calls.excusable.%s", excuse->name);
     }
-    if (excuse != NULL && find_excuse(call, handle, EIO) != NULL) {
+    if (excuse != nullptr && find_excuse(call, handle, EIO) != nullptr) {
         report_count("calls.may_get_eio");
     }
 }

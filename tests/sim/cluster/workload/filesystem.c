@@ -15,8 +15,8 @@ void filesystem_stat(struct actor *actor)
 
     /* mount.md: this call times out even with `hard`. */
     if (rc == -ETIMEDOUT && redundancy_may_lack_nodes(call->begin_ns)) {
-        actor_fail(actor, call, NULL, rc);
-    } else if (actor_end(actor, call, NULL, rc) &&
+        actor_fail(actor, call, nullptr, rc);
+    } else if (actor_end(actor, call, nullptr, rc) &&
                (stat.f_bavail > stat.f_bfree || stat.f_bfree > stat.f_blocks ||
                 stat.f_ffree > stat.f_files || stat.f_ffree == 0 ||
                 stat.f_frsize == 0 || stat.f_namemax != NAME_MAX)) {
@@ -37,10 +37,10 @@ void filesystem_sync(struct actor *actor)
     struct call *call = actor_begin(actor, "syncfs");
     int rc = sys_syncfs(actor->program);
 
-    if (error_is_allowed(&all, NULL, rc) ||
+    if (error_is_allowed(&all, nullptr, rc) ||
         (rc == -EIO && calls_were_at_risk())) {
-        actor_fail(actor, call, NULL, rc);
-    } else if (actor_end(actor, call, NULL, rc)) {
+        actor_fail(actor, call, nullptr, rc);
+    } else if (actor_end(actor, call, nullptr, rc)) {
         calls_sync_mount(call);
     }
 }

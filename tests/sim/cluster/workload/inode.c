@@ -41,7 +41,7 @@ struct inode *inode_new(mode_t type, struct rng *rng)
         reallocarray(inodes, ++n_inodes + 1, sizeof(struct inode *));
     struct inode *inode = sim_alloc(sizeof *inode);
 
-    assert(grown != NULL);
+    assert(grown != nullptr);
     inodes = grown;
     inodes[n_inodes] = inode;
     inode->tag = n_inodes;
@@ -65,7 +65,7 @@ struct inode *inode_new(mode_t type, struct rng *rng)
 
 struct inode *inode_get(uint32_t tag)
 {
-    return tag > 0 && tag <= n_inodes ? inodes[tag] : NULL;
+    return tag > 0 && tag <= n_inodes ? inodes[tag] : nullptr;
 }
 
 uint32_t inodes_count(void)
@@ -80,7 +80,7 @@ struct inode *inode_by_number(ino_t ino)
             return inodes[tag];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* consistency.md, "Inode numbers". */
@@ -88,13 +88,13 @@ struct inode *inode_identify(const struct call *call, const struct stat *stat)
 {
     struct inode *inode = inode_get(stat->st_gid);
 
-    if (inode == NULL || inode->type != (stat->st_mode & S_IFMT) ||
+    if (inode == nullptr || inode->type != (stat->st_mode & S_IFMT) ||
         inode->creation->outcome == CALL_REFUSED) {
         sim_fail("unknown inode", "%s: no call has created #%u with mode %o",
                  call->text, stat->st_gid, stat->st_mode);
     }
-    if (call->moment == NULL && inode->ino != stat->st_ino) {
-        if (inode->ino != 0 || inode_by_number(stat->st_ino) != NULL) {
+    if (call->moment == nullptr && inode->ino != stat->st_ino) {
+        if (inode->ino != 0 || inode_by_number(stat->st_ino) != nullptr) {
             sim_fail("wrong inode number", "%s: #%u has %lu, and had %lu",
                      call->text, inode->tag, stat->st_ino, inode->ino);
         }
@@ -109,10 +109,10 @@ struct cell *inode_entry(struct inode *directory, const char *name)
 {
     struct entry *entry = directory->entries;
 
-    while (entry != NULL && strcmp(entry->name, name) != 0) {
+    while (entry != nullptr && strcmp(entry->name, name) != 0) {
         entry = entry->next;
     }
-    if (entry == NULL) {
+    if (entry == nullptr) {
         entry = sim_alloc(sizeof *entry);
         entry->name = sim_format("%s", name);
         cell_init(&entry->cell, sim_format("#%u/%s", directory->tag, name));
@@ -133,7 +133,7 @@ void inodes_note_removal(struct version *version)
 
 bool inode_may_be_removed(const struct inode *inode, int64_t since_ns)
 {
-    for (const struct removal *r = removals; r != NULL; r = r->next) {
+    for (const struct removal *r = removals; r != nullptr; r = r->next) {
         if ((call_deadline_ns(r->version->call) > since_ns ||
              r->version->call->mount == inode->needed_by) &&
             cell_may_replace(r->version, inode->tag)) {
@@ -146,7 +146,7 @@ bool inode_may_be_removed(const struct inode *inode, int64_t since_ns)
 bool inode_may_be_removed_late(const struct inode *inode,
                                const struct mount *writer)
 {
-    for (const struct removal *r = removals; r != NULL; r = r->next) {
+    for (const struct removal *r = removals; r != nullptr; r = r->next) {
         struct call *call = r->version->call;
 
         if (call->mount != writer &&
@@ -171,7 +171,7 @@ struct call *inode_naming(const struct inode *inode)
 
 void inode_note_name(struct inode *inode, const struct call *call)
 {
-    if (call->moment == NULL && call->begin_ns > inode->named_ns) {
+    if (call->moment == nullptr && call->begin_ns > inode->named_ns) {
         inode->named_ns = call->begin_ns;
     }
 }

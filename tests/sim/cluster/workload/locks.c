@@ -46,9 +46,9 @@ static bool may_have_expired(const struct claim *claim)
 
 static void check_grant(const struct claim *claim)
 {
-    for (const struct claim *other = newest; other != NULL;
+    for (const struct claim *other = newest; other != nullptr;
          other = other->older) {
-        if (other->holder == NULL || !conflict(claim, other) ||
+        if (other->holder == nullptr || !conflict(claim, other) ||
             may_have_expired(claim)) {
             continue;
         }
@@ -66,14 +66,14 @@ static void check_refusal(const struct claim *claim)
 {
     const struct call *call = claim->call;
 
-    for (const struct claim *other = newest; other != NULL;
+    for (const struct claim *other = newest; other != nullptr;
          other = other->older) {
         if (conflict(claim, other) &&
             other->ended_ns > call->begin_ns - RELEASE_NS) {
             return;
         }
     }
-    if (!events_between(EVENT_ANY_FAULT, NULL, call->begin_ns - AFTERMATH_NS,
+    if (!events_between(EVENT_ANY_FAULT, nullptr, call->begin_ns - AFTERMATH_NS,
                         now_ns())) {
         sim_fail("free lock refused", "%s: %s", call->mount->name, call->text);
     }
@@ -150,7 +150,7 @@ static void check_answer(const struct claim *query, const struct flock *lock)
 {
     const struct call *call = query->call;
 
-    for (const struct claim *other = newest; other != NULL;
+    for (const struct claim *other = newest; other != nullptr;
          other = other->older) {
         if (!conflict(query, other)) {
             continue;
@@ -159,7 +159,7 @@ static void check_answer(const struct claim *query, const struct flock *lock)
             check_refusal(query);
             return;
         }
-        if (lock->l_type == F_UNLCK && other->holder != NULL &&
+        if (lock->l_type == F_UNLCK && other->holder != nullptr &&
             other->call->end_ns < call->begin_ns && !may_have_expired(other) &&
             !may_have_expired(query)) {
             sim_fail("wrong F_GETLK", "%s: %s misses %s: %s", call->mount->name,
@@ -201,7 +201,7 @@ static bool release(struct actor *actor,
 {
     struct call *call = actor_begin(actor, "unlock #%u", handle->inode->tag);
 
-    claim->holder = NULL;
+    claim->holder = nullptr;
     return actor_end(actor, call, handle,
                      request(actor, handle, claim, F_SETLK, F_UNLCK));
 }
@@ -217,7 +217,7 @@ static struct call *update(struct actor *actor,
     data_read(actor, file, span);
     thread_sleep(rng_scale(&actor->rng, 10 * MICROSECOND, 2 * SECOND));
     if (!claim->is_exclusive) {
-        return NULL;
+        return nullptr;
     }
     write = data_write(actor, file, span);
     if (actor_one_in(actor, 3)) {
@@ -244,7 +244,7 @@ static void work_in_rounds(struct actor *actor,
         }
         claim = acquire(actor, lock, wanted,
                         actor_one_in(actor, 3) ? F_SETLK : F_SETLKW);
-        if (claim->holder == NULL) {
+        if (claim->holder == nullptr) {
             break;
         }
         write = update(actor, file, claim);
@@ -253,7 +253,7 @@ static void work_in_rounds(struct actor *actor,
         }
         /* "Changes under a separate lock file survive a crash or stall of the
          * mount once the unlock has returned." */
-        if (write != NULL && lock != file) {
+        if (write != nullptr && lock != file) {
             call_save(write);
         }
         if (actor_one_in(actor, 3) || lock->is_fenced) {
@@ -261,7 +261,7 @@ static void work_in_rounds(struct actor *actor,
         }
         claim->ended_ns = now_ns();
     }
-    claim->holder = NULL;
+    claim->holder = nullptr;
     (void)handle_close(actor, lock);
     claim->ended_ns = now_ns();
 }
@@ -313,10 +313,10 @@ static void take_both_kinds(struct actor *actor, const struct handle *permanent)
                                 .span = WHOLE_FILE };
         struct claim *claim = acquire(actor, &handle, wanted, F_SETLK);
 
-        if (claim->holder != NULL) {
+        if (claim->holder != nullptr) {
             (void)release(actor, &handle, claim);
         } else if (claim->call->outcome == CALL_RUNNING) {
-            actor_fail(actor, claim->call, NULL, -EAGAIN);
+            actor_fail(actor, claim->call, nullptr, -EAGAIN);
         }
         claim->ended_ns = now_ns();
     }
@@ -325,7 +325,7 @@ static void take_both_kinds(struct actor *actor, const struct handle *permanent)
 
 void locks_take_all(struct actor *actor)
 {
-    for (unsigned i = 0; newest != NULL && i < tree_count(); i++) {
+    for (unsigned i = 0; newest != nullptr && i < tree_count(); i++) {
         take_both_kinds(actor, &tree_get(i)->file);
         take_both_kinds(actor, &tree_get(i)->lock);
     }

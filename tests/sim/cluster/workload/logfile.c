@@ -50,7 +50,7 @@ static void append_line(struct actor *actor)
     line->call = data_begin(actor, &actor->log, "append a line to",
                             (struct span){ n_lines, n_lines + 1 });
     cell_init(&line->cell, sim_format("the position of line %u", n_lines++));
-    (void)cell_copy(&line->cell, line->call, NULL, VALUES_NONZERO);
+    (void)cell_copy(&line->cell, line->call, nullptr, VALUES_NONZERO);
     bytes = sim_alloc(size);
     stamp_fill(line->stamp, bytes);
     rc = sys_pwrite(actor->program, actor->log.fd, bytes, size, 0);
@@ -78,7 +78,7 @@ static void change_flags(struct actor *actor)
 
 void logfile_append(struct actor *actor)
 {
-    if (actor->log.inode == NULL &&
+    if (actor->log.inode == nullptr &&
         !tree_open(actor, &logfile, O_WRONLY | O_APPEND, &actor->log)) {
         return;
     }

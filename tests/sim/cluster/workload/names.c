@@ -44,7 +44,7 @@ bool names_end(struct actor *actor,
         cell_expect_any(place->cell, call,
                         rc == -ENOENT ? values_of(0) : VALUES_NONZERO);
     } else {
-        return actor_end(actor, call, NULL, rc);
+        return actor_end(actor, call, nullptr, rc);
     }
     return false;
 }
@@ -59,7 +59,7 @@ static void read_link(struct actor *actor, const struct place *place)
     int rc = sys_readlink(actor->program, place->path, target);
 
     if (names_end(actor, call, place, rc == -EINVAL ? -EEXIST : rc)) {
-        cell_expect(place->cell, call, (uint32_t)strtoul(target, NULL, 10));
+        cell_expect(place->cell, call, (uint32_t)strtoul(target, nullptr, 10));
     }
 }
 
@@ -72,7 +72,7 @@ struct inode *names_stat(struct actor *actor,
 
     if (!names_end(actor, call, place,
                    sys_stat(actor->program, place->path, ret_stat))) {
-        return NULL;
+        return nullptr;
     }
     inode = inode_identify(call, ret_stat);
     cell_expect(place->cell, call, inode->tag);
@@ -85,7 +85,7 @@ struct inode *names_stat(struct actor *actor,
 
 bool names_is_conflict(const char *name)
 {
-    return strstr(name, ".conflict-") != NULL;
+    return strstr(name, ".conflict-") != nullptr;
 }
 
 static struct values find_listed(const struct call *call,
@@ -95,10 +95,11 @@ static struct values find_listed(const struct call *call,
 {
     for (int i = 0; i < n; i++) {
         if (strcmp(entries[i].name, name) == 0) {
-            struct inode *inode =
-                call->moment == NULL ? inode_by_number(entries[i].ino) : NULL;
+            struct inode *inode = call->moment == nullptr
+                                      ? inode_by_number(entries[i].ino)
+                                      : nullptr;
 
-            if (inode == NULL) {
+            if (inode == nullptr) {
                 return VALUES_NONZERO;
             }
             if (entries[i].type != inode->type) {
@@ -118,11 +119,11 @@ int names_list(struct actor *actor,
 {
     struct inode *inode = directory->inode;
     struct call *call = actor_begin(actor, "list #%u", inode->tag);
-    int n = actor->program != NULL
+    int n = actor->program != nullptr
                 ? sys_list(actor->program, directory->path, ret_entries)
                 : gateway_list(actor->mount, directory->path, ret_entries);
 
-    if (inode_may_be_gone(inode, n) || !actor_end(actor, call, NULL, n)) {
+    if (inode_may_be_gone(inode, n) || !actor_end(actor, call, nullptr, n)) {
         return n;
     }
     for (int i = 0; i < n; i++) {
@@ -138,12 +139,12 @@ int names_list(struct actor *actor,
             }
         }
     }
-    for (struct entry *entry = inode->entries; entry != NULL;
+    for (struct entry *entry = inode->entries; entry != nullptr;
          entry = entry->next) {
         struct values found = find_listed(call, *ret_entries, n, entry->name);
 
         /* POSIX lets readdir() omit a name that is replaced meanwhile. */
-        if (!found.has_zero || call->moment != NULL ||
+        if (!found.has_zero || call->moment != nullptr ||
             !cell_may_change(&entry->cell, call)) {
             cell_expect_any(&entry->cell, call, found);
         }
@@ -174,10 +175,10 @@ bool names_open(struct actor *actor,
                 struct handle *ret_handle)
 {
     struct inode *created =
-        (flags & O_CREAT) != 0 ? inode_new(S_IFREG, &actor->rng) : NULL;
+        (flags & O_CREAT) != 0 ? inode_new(S_IFREG, &actor->rng) : nullptr;
     struct version *version =
-        created != NULL ? begin_creation(actor, place, created) : NULL;
-    struct call *call = created != NULL
+        created != nullptr ? begin_creation(actor, place, created) : nullptr;
+    struct call *call = created != nullptr
                             ? created->creation
                             : actor_begin(actor, "open %s", place->cell->name);
     int fd = sys_open(actor->program, place->path, flags, INITIAL_MODE);
@@ -190,9 +191,10 @@ bool names_open(struct actor *actor,
     }
     program_peek(actor->program, fd, &stat);
     ret_handle->inode = inode_identify(call, &stat);
-    assert(ret_handle->inode != NULL);
+    assert(ret_handle->inode != nullptr);
     ret_handle->is_creator = ret_handle->inode == created;
-    if (version != NULL && (ret_handle->is_creator || (flags & O_EXCL) != 0)) {
+    if (version != nullptr &&
+        (ret_handle->is_creator || (flags & O_EXCL) != 0)) {
         call_end(call, CALL_DONE);
         cell_replace(version, values_of(0));
     } else {
@@ -219,7 +221,7 @@ bool names_open_draft(struct actor *actor,
     fd = sys_open(actor->program, directory->path, O_TMPFILE | O_RDWR,
                   INITIAL_MODE);
     handle_init(ret_handle, call, fd, O_RDWR);
-    if (!actor_end(actor, call, NULL, fd)) {
+    if (!actor_end(actor, call, nullptr, fd)) {
         return false;
     }
     program_peek(actor->program, fd, &stat);
@@ -244,7 +246,7 @@ struct inode *names_make(struct actor *actor,
 
     free(target);
     if (!names_end(actor, version->call, place, rc)) {
-        return NULL;
+        return nullptr;
     }
     cell_replace(version, values_of(0));
     inode->is_promised = place->is_fixed && type != S_IFIFO;
@@ -278,7 +280,7 @@ void names_link(struct actor *actor,
     if (is_done) {
         cell_replace(version, values_of(0));
     }
-    if (is_done && inode_naming(inode) == NULL) {
+    if (is_done && inode_naming(inode) == nullptr) {
         inode->naming = call;
     }
 }
@@ -287,7 +289,7 @@ void names_link(struct actor *actor,
 
 static bool may_have_entries(struct inode *directory, struct call *call)
 {
-    for (struct entry *entry = directory->entries; entry != NULL;
+    for (struct entry *entry = directory->entries; entry != nullptr;
          entry = entry->next) {
         struct values possible = cell_possible(&entry->cell, call);
 
@@ -296,7 +298,7 @@ static bool may_have_entries(struct inode *directory, struct call *call)
         }
     }
     /* It may have a conflict file. */
-    return directory->entries != NULL && calls_were_at_risk();
+    return directory->entries != nullptr && calls_were_at_risk();
 }
 
 /* Check -ENOTEMPTY. The removal of a directory that is not empty shows later,
@@ -326,7 +328,7 @@ bool names_remove(struct actor *actor,
     call->destroys_data = place->is_private;
     call->is_removal = !place->is_private;
     inodes_note_removal(version);
-    if (actor->program != NULL) {
+    if (actor->program != nullptr) {
         rc = (is_directory ? sys_rmdir : sys_unlink)(actor->program,
                                                      place->path);
     } else {
@@ -385,7 +387,7 @@ static bool end_rename(struct actor *actor,
         return false;
     }
     if (rc == -EEXIST && flags != RENAME_NOREPLACE) {
-        return actor_end(actor, call, NULL, rc);
+        return actor_end(actor, call, nullptr, rc);
     }
     return names_end(actor, call, rc == -EEXIST ? to : from, rc);
 }

@@ -39,7 +39,7 @@ static bool is_exceeded_at(int64_t ns)
     return has_faulty_client(ns) ||
            (faulty != 0 && (__builtin_popcount(faulty | damaged) > 1 ||
                             sim_cluster.may_need_all ||
-                            events_between(EVENT_CHANGE, NULL, 0, ns)));
+                            events_between(EVENT_CHANGE, nullptr, 0, ns)));
 }
 
 bool redundancy_may_lack_nodes(int64_t from_ns)
@@ -67,5 +67,6 @@ bool redundancy_may_stall(int64_t from_ns, int64_t limit_ns)
 {
     return redundancy_may_lack_nodes(from_ns) ||
            (!run_is_tolerant() && limit_ns < TOLERATED_WAIT_NS &&
-            events_between(EVENT_DELAY, NULL, from_ns - FAILOVER_NS, now_ns()));
+            events_between(EVENT_DELAY, nullptr, from_ns - FAILOVER_NS,
+                           now_ns()));
 }

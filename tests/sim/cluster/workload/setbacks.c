@@ -37,7 +37,7 @@ int64_t setback_last_ns(const struct mount *mount, enum setback kind)
         kind = SETBACK_UNREACHED;
         length_ns = mount->options.timeout_ns - TIMEOUT_SLACK_NS;
     }
-    for (const struct record *r = newest; r != NULL; r = r->older) {
+    for (const struct record *r = newest; r != nullptr; r = r->older) {
         if (r->kind == kind && r->machine == mount->machine &&
             r->end_ns - r->begin_ns >= length_ns) {
             return r->end_ns;
@@ -79,7 +79,7 @@ void setbacks_note_unreadable(int64_t begin_ns,
     }
     census = sim_census_take();
     object = sim_census_find(census, (struct object_name){ session, serial });
-    if (object != NULL) {
+    if (object != nullptr) {
         struct spread spread = spread_of(object, stripe, COPY_INTACT);
 
         if (object->state == COUNTED_UNKNOWN ||
@@ -95,7 +95,7 @@ void setbacks_note_log(const char *line, size_t size)
 {
     static const char words[] = "discarded uncommitted writes";
 
-    if (memmem(line, size, words, sizeof words - 1) != NULL) {
+    if (memmem(line, size, words, sizeof words - 1) != nullptr) {
         add(SETBACK_DISCARD, now_ns());
     }
 }

@@ -40,7 +40,7 @@ static void take(struct snapshot *snapshot)
                  command->output);
     }
     if ((command->status != 0 || n_late > 0) &&
-        !events_between(EVENT_ANY_FAULT | EVENT_CHANGE, NULL,
+        !events_between(EVENT_ANY_FAULT | EVENT_CHANGE, nullptr,
                         moment.begin_ns - COMMAND_NS, now_ns())) {
         sim_fail("unexplained error", "snapshot create: %d late mounts; %s",
                  n_late, command->last_error);
@@ -58,8 +58,8 @@ static void read_snapshot(struct actor *actor, struct snapshot *snapshot)
     actor->moment = &snapshot->moment;
     actor->digest = 0;
     walk_tree(actor, root);
-    actor->moment = NULL;
-    if (actor->failed == NULL) {
+    actor->moment = nullptr;
+    if (actor->failed == nullptr) {
         if (snapshot->digest != 0 && snapshot->digest != actor->digest) {
             sim_fail("changed snapshot", "%s differs from its last reading",
                      root);
@@ -103,7 +103,7 @@ void snapshots_delete_all(struct actor *actor)
     struct sys_entry *entries;
     int n = sys_list(actor->program, WORK_DIRECTORY "/.snapshots", &entries);
 
-    (void)actor_end(actor, call, NULL, n == -ENOENT ? 0 : n);
+    (void)actor_end(actor, call, nullptr, n == -ENOENT ? 0 : n);
     for (int i = 0; i < n; i++) {
         if (strncmp(entries[i].name, "work", strlen("work")) == 0) {
             (void)gabion_require(COMMAND_NS, "snapshot delete %s@%s",

@@ -38,7 +38,8 @@ uint32_t stamp_new(size_t size)
 {
     size_t *grown = reallocarray(sizes, ++n_stamps + 1, sizeof *sizes);
 
-    assert(grown != NULL && size >= STAMP_SIZE_MIN && size <= STAMP_SIZE_MAX);
+    assert(grown != nullptr && size >= STAMP_SIZE_MIN &&
+           size <= STAMP_SIZE_MAX);
     sizes = grown;
     sizes[n_stamps] = size;
     return n_stamps;

@@ -36,9 +36,9 @@ static struct handle *pick_file(struct actor *actor)
 {
     struct handle *file = &actor->files[actor_pick(actor, ACTOR_FILES)];
 
-    return file->inode != NULL || open_file(actor, O_RDWR | O_CREAT, file)
+    return file->inode != nullptr || open_file(actor, O_RDWR | O_CREAT, file)
                ? file
-               : NULL;
+               : nullptr;
 }
 
 static void reopen(struct actor *actor, struct handle *file)
@@ -110,7 +110,7 @@ static void copy_range(struct actor *actor, struct handle *file)
     for (unsigned i = 0; i < ACTOR_FILES; i++) {
         const struct inode *source = actor->files[i].inode;
 
-        if (source != NULL && source != file->inode &&
+        if (source != nullptr && source != file->inode &&
             source->record_size == file->inode->record_size) {
             data_copy(actor, &actor->files[i],
                       actor_pick(actor, span.first + 1), file, span);
@@ -133,7 +133,7 @@ static void open_nameless(struct actor *actor)
     struct handle *file = &actor->files[actor_pick(actor, ACTOR_FILES)];
     const struct handle *directory = &tree_pick_top(actor)->directory;
 
-    if (file->inode != NULL) {
+    if (file->inode != nullptr) {
         read_some(actor, file);
         (actor_one_in(actor, 2) ? sync_file : attributes_stat)(actor, file);
         link_file(actor, file);
@@ -147,7 +147,7 @@ static void open_nameless(struct actor *actor)
     } else {
         (void)names_open_draft(actor, directory, file);
     }
-    if (file->inode != NULL) {
+    if (file->inode != nullptr) {
         write_some(actor, file);
     }
 }
@@ -206,7 +206,7 @@ static void make_special(struct actor *actor, mode_t type)
     if (actor_one_in(actor, 2)) {
         (void)names_remove(actor, &place, false);
     }
-    if (names_make(actor, &place, type) != NULL && !actor_one_in(actor, 3)) {
+    if (names_make(actor, &place, type) != nullptr && !actor_one_in(actor, 3)) {
         (void)names_stat(actor, &place, &stat);
         (void)names_remove(actor, &place, false);
     }
@@ -327,7 +327,7 @@ static void read_whole(struct actor *actor)
 {
     struct handle file = tree_pick_top(actor)->file;
 
-    if (actor->program == NULL) {
+    if (actor->program == nullptr) {
         data_read(actor, &file, WHOLE_FILE);
     } else if (open_file(actor, O_RDONLY, &file)) {
         data_read(actor, &file, WHOLE_FILE);
@@ -393,7 +393,7 @@ static bool supersede(struct actor *actor,
         (void)names_remove(actor, &place, false);
         return false;
     }
-    if (old->cell != NULL) {
+    if (old->cell != nullptr) {
         (void)names_remove(actor, old, false);
     }
     *old = place;
@@ -405,7 +405,7 @@ static void convert(struct actor *actor)
 {
     struct handle original;
 
-    if (actor->result.cell != NULL &&
+    if (actor->result.cell != nullptr &&
         names_open(actor, &actor->result, O_RDONLY, &original)) {
         data_read(actor, &original, WHOLE_FILE);
         (void)handle_close(actor, &original);
@@ -511,16 +511,16 @@ void steps_take(struct actor *actor)
          kind++) {
         n -= kind->weight;
     }
-    if (actor->program == NULL && !kind->suits_gateway) {
+    if (actor->program == nullptr && !kind->suits_gateway) {
         return;
     }
-    if (kind->take != NULL) {
+    if (kind->take != nullptr) {
         kind->take(actor);
-    } else if ((file = pick_file(actor)) != NULL) {
+    } else if ((file = pick_file(actor)) != nullptr) {
         kind->take_on_file(actor, file);
     }
     /* A program that ends lets its mount be unmounted, or recover. */
-    if (actor_one_in(actor, actor->failed != NULL ? 3 : 40)) {
+    if (actor_one_in(actor, actor->failed != nullptr ? 3 : 40)) {
         steps_close(actor);
     }
 }

@@ -21,7 +21,7 @@ static struct handle make_permanent(const struct place *place,
 {
     struct handle handle = { .inode = inode, .fd = -1 };
 
-    if (inode == NULL) {
+    if (inode == nullptr) {
         sim_fail("no progress", "cannot create %s", place->path);
     }
     memcpy(handle.path, place->path, sizeof handle.path);
@@ -53,7 +53,7 @@ void tree_create(struct actor *actor)
 {
     root.inode = inode_new(S_IFDIR, &actor->rng);
     root.inode->creation = actor_begin(actor, "mkdir %s", root.path);
-    (void)actor_end(actor, root.inode->creation, NULL,
+    (void)actor_end(actor, root.inode->creation, nullptr,
                     sys_mkdir(actor->program, root.path, INITIAL_MODE));
     n_tops = (unsigned)choose("work.directories", 2, TOPS_MAX);
     n_names = (unsigned)choose("work.names", 1, 3);
@@ -77,8 +77,8 @@ bool tree_open(struct actor *actor,
     int fd = sys_open(actor->program, permanent->path, flags, 0);
 
     handle_init(ret_handle, call, fd, flags);
-    ret_handle->inode = fd >= 0 ? permanent->inode : NULL;
-    return actor_end(actor, call, NULL, fd);
+    ret_handle->inode = fd >= 0 ? permanent->inode : nullptr;
+    return actor_end(actor, call, nullptr, fd);
 }
 
 unsigned tree_count(void)
@@ -102,7 +102,7 @@ const struct top *tree_pick_top(struct actor *actor)
 
 const struct handle *tree_pick_directory(struct actor *actor)
 {
-    return actor_one_in(actor, 3) && actor->directory.inode != NULL
+    return actor_one_in(actor, 3) && actor->directory.inode != nullptr
                ? &actor->directory
                : &tree_pick_top(actor)->directory;
 }
@@ -129,7 +129,7 @@ struct place tree_pick_news(struct actor *actor)
         &news[mounts_get(actor_pick(actor, mounts_count()))->machine->number %
               NEWS_MAX];
 
-    return place->cell != NULL ? *place : tree_pick_place(actor, false);
+    return place->cell != nullptr ? *place : tree_pick_place(actor, false);
 }
 
 struct place tree_private_place(const struct handle *directory)

@@ -29,15 +29,15 @@ static struct inode *stat_conflict(struct actor *actor,
     struct inode *inode;
 
     report_count("work.conflict_file");
-    if (!actor_end(actor, call, NULL,
+    if (!actor_end(actor, call, nullptr,
                    sys_stat(actor->program, path, ret_stat))) {
-        return NULL;
+        return nullptr;
     }
     inode = inode_get(ret_stat->st_gid);
-    return inode != NULL &&
+    return inode != nullptr &&
                    (inode->type != S_IFREG || inode->ino == ret_stat->st_ino)
                ? inode
-               : NULL;
+               : nullptr;
 }
 
 static void walk_entry(struct actor *actor,
@@ -52,13 +52,13 @@ static void walk_entry(struct actor *actor,
     path_join(directory->path, name, found.path);
     if (names_is_conflict(name)) {
         found.inode = stat_conflict(actor, found.path, &stat);
-        tallies[0].n_names += found.inode == NULL;
+        tallies[0].n_names += found.inode == nullptr;
     } else {
         struct place place = place_in(directory, name);
 
         found.inode = names_stat(actor, &place, &stat);
     }
-    if (found.inode == NULL) {
+    if (found.inode == nullptr) {
         return;
     }
     actor_digest(actor, rng_named(name, found.inode->tag).state);
@@ -89,7 +89,7 @@ static void walk_directory(struct actor *actor,
     int n = names_list(actor, directory, &entries);
 
     attributes_read_xattrs(actor, directory);
-    for (int i = 0; i < n && actor->failed == NULL; i++) {
+    for (int i = 0; i < n && actor->failed == nullptr; i++) {
         walk_entry(actor, directory, entries[i].name, tallies);
     }
     free(entries);
@@ -102,7 +102,7 @@ static bool must_exist(const struct inode *inode)
     struct call *creation = inode_naming(inode);
     bool is_created;
 
-    if (creation == NULL) {
+    if (creation == nullptr) {
         return false;
     }
     is_created =
@@ -125,7 +125,7 @@ static void check_tally(const struct actor *actor,
         sim_fail("wrong link count", "#%u has %lu names and %lu links",
                  inode->tag, tally->n_names, tally->n_links);
     }
-    if (actor->moment == NULL && tally->n_names == 0 && must_exist(inode)) {
+    if (actor->moment == nullptr && tally->n_names == 0 && must_exist(inode)) {
         sim_fail("lost file",
                  "#%u (%s: %s at %.6f) has no name, and no call after %.6f has "
                  "removed it",
@@ -142,7 +142,7 @@ void walk_tree(struct actor *actor, const char *root)
     /* By tag. The first counts the conflict files that were not recognized. */
     struct tally *tallies = sim_alloc((n_inodes + 1) * sizeof *tallies);
 
-    for (unsigned i = 0; i < tree_count() && actor->failed == NULL; i++) {
+    for (unsigned i = 0; i < tree_count() && actor->failed == nullptr; i++) {
         struct handle top = tree_get(i)->directory;
 
         path_join(root, strrchr(tree_get(i)->directory.path, '/') + 1,
@@ -150,7 +150,7 @@ void walk_tree(struct actor *actor, const char *root)
         tallies[top.inode->tag] = (struct tally){ 1, 1 };
         walk_directory(actor, &top, tallies);
     }
-    for (uint32_t tag = 1; tag <= n_inodes && actor->failed == NULL; tag++) {
+    for (uint32_t tag = 1; tag <= n_inodes && actor->failed == nullptr; tag++) {
         check_tally(actor, inode_get(tag), tallies);
     }
     free(tallies);

@@ -54,7 +54,7 @@ static void follow_lane(struct runner *runner)
             steps_close(actor);
             actor->life = actor->mount->n_losses;
         }
-        actor->failed = NULL;
+        actor->failed = nullptr;
         runner->job(actor);
         idle_ns = now_ns();
     }
@@ -68,9 +68,9 @@ static void repeat_job(struct runner *runner)
     for (;;) {
         (void)mount_await(actor->mount, NEVER);
         actor->life = actor->mount->n_losses;
-        actor->failed = NULL;
+        actor->failed = nullptr;
         runner->job(actor);
-        if (actor->failed == NULL) {
+        if (actor->failed == nullptr) {
             return;
         }
         thread_sleep(2 * SECOND);
@@ -85,8 +85,8 @@ static void run(void *context)
     if (actor->mount->kind != MOUNT_GATEWAY) {
         actor->program = program_new(actor->mount, 0);
     }
-    (runner->lane != NULL ? follow_lane : repeat_job)(runner);
-    if (actor->program != NULL) {
+    (runner->lane != nullptr ? follow_lane : repeat_job)(runner);
+    if (actor->program != nullptr) {
         program_free(actor->program);
     }
     runner->has_ended = true;
@@ -97,17 +97,17 @@ static void run(void *context)
 static void start(struct mount *mount, job_cb *job, int64_t gap_ns)
 {
     struct runner *runner = sim_alloc(sizeof *runner);
-    unsigned number = newest != NULL ? newest->actor.number + 1 : 0;
+    unsigned number = newest != nullptr ? newest->actor.number + 1 : 0;
     char *name = sim_format("work%u", number);
 
     runner->actor.number = number;
     runner->actor.mount = mount;
     runner->actor.rng = rng_named(name, 0);
     runner->job = job;
-    runner->lane = gap_ns > 0 ? lane_new(name, gap_ns, work_end_ns) : NULL;
+    runner->lane = gap_ns > 0 ? lane_new(name, gap_ns, work_end_ns) : nullptr;
     runner->older = newest;
     newest = runner;
-    (void)thread_start(NULL, name, run, runner);
+    (void)thread_start(nullptr, name, run, runner);
     free(name);
 }
 
@@ -115,20 +115,20 @@ static void await_all(void)
 {
     int64_t until_ns = now_ns() + RECOVERY_NS;
 
-    for (struct runner *runner = newest; runner != NULL;
+    for (struct runner *runner = newest; runner != nullptr;
          runner = runner->older) {
         const struct actor *actor = &runner->actor;
 
         if (runner->has_ended || thread_wait(&runner->ended, until_ns)) {
             continue;
         }
-        if (actor->failed != NULL && runner->lane == NULL) {
+        if (actor->failed != nullptr && runner->lane == nullptr) {
             sim_fail("calls keep failing", "%s: %s: %s", actor->mount->name,
                      actor->failed->text, strerrorname_np(-actor->error));
         }
         sim_fail("no progress", "work%u on %s waits for: %s", actor->number,
                  actor->mount->name,
-                 actor->latest != NULL ? actor->latest->text : "the mount");
+                 actor->latest != nullptr ? actor->latest->text : "the mount");
     }
 }
 
@@ -194,7 +194,7 @@ void work_start(int64_t end_ns)
     }
     /* Its reads end the other mounts' leases, so some seeds have few. */
     start(cold, read_cold, length_ns / choose_scale("work.cold_walks", 2, 16));
-    (void)thread_start(NULL, "age", age_calls, NULL);
+    (void)thread_start(nullptr, "age", age_calls, nullptr);
 }
 
 static void sync_mount(struct actor *actor)
@@ -203,7 +203,7 @@ static void sync_mount(struct actor *actor)
     int rc = sys_syncfs(actor->program);
 
     if (rc != 0) {
-        actor_fail(actor, call, NULL, rc);
+        actor_fail(actor, call, nullptr, rc);
     }
 }
 
@@ -211,7 +211,7 @@ static void sync_mount(struct actor *actor)
 static void prove_recovery(struct actor *actor)
 {
     documents_put(actor);
-    for (unsigned i = 0; actor->program != NULL && i < tree_count(); i++) {
+    for (unsigned i = 0; actor->program != nullptr && i < tree_count(); i++) {
         struct place place = tree_private_place(&tree_get(i)->directory);
         struct handle file;
 
@@ -222,7 +222,7 @@ static void prove_recovery(struct actor *actor)
             (void)names_remove(actor, &place, false);
         }
     }
-    if (actor->program != NULL) {
+    if (actor->program != nullptr) {
         sync_mount(actor);
     }
 }
@@ -263,7 +263,7 @@ static void remove_all(struct actor *actor)
 
     snapshots_delete_all(actor);
     call = actor_begin(actor, "remove everything");
-    (void)actor_end(actor, call, NULL,
+    (void)actor_end(actor, call, nullptr,
                     walk_remove(actor->program, WORK_DIRECTORY));
     sync_mount(actor);
 }

@@ -44,7 +44,7 @@ static ProtobufCBinaryData export_sample(size_t n)
     annotation.format = 1;
     annotation.object = &record;
     inode.annotation.len = gabion__s3__annotation__pack(&annotation, packed);
-    ck_assert_int_eq(portable_export(&inode, read_nothing, NULL, &value), 0);
+    ck_assert_int_eq(portable_export(&inode, read_nothing, nullptr, &value), 0);
     return value;
 }
 
@@ -53,7 +53,7 @@ static int import_value(ProtobufCBinaryData value,
 {
     const struct portable_inode copy = { .bytes = { 8, 3 } };
 
-    return portable_import(&copy, value, read_nothing, NULL, ret_import);
+    return portable_import(&copy, value, read_nothing, nullptr, ret_import);
 }
 
 START_TEST(only_a_value_that_is_too_long_loses_the_checksums_of_parts)
@@ -65,7 +65,7 @@ START_TEST(only_a_value_that_is_too_long_loses_the_checksums_of_parts)
 
     ck_assert_uint_le(value.len, PORTABLE_SIZE_WANTED);
     ck_assert_int_eq(import_value(value, &import), 0);
-    annotation = gabion__s3__annotation__unpack(NULL, import.annotation.len,
+    annotation = gabion__s3__annotation__unpack(nullptr, import.annotation.len,
                                                 import.annotation.data);
     ck_assert(record_is_intact(annotation->object, 3));
     ck_assert_uint_eq(annotation->object->version, 5);
@@ -73,7 +73,7 @@ START_TEST(only_a_value_that_is_too_long_loses_the_checksums_of_parts)
     ck_assert_uint_eq(annotation->object->content->upload_id.len, sizes[_i]);
     ck_assert_uint_eq(annotation->object->content->part_checksums.len,
                       _i < 2 ? sizes[_i] : 0);
-    gabion__s3__annotation__free_unpacked(annotation, NULL);
+    gabion__s3__annotation__free_unpacked(annotation, nullptr);
     free(import.annotation.data);
     free(value.data);
 }

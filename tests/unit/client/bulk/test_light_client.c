@@ -20,7 +20,7 @@ static void setup(void)
     meta_fake_init(&fake, 1, 3);
     map = meta_fake_map(&fake);
     light = (struct light_client){ .map = map, .msg = &msg };
-    ck_assert_int_eq(cluster_client_new(NULL, &light.rpc, &msg), 0);
+    ck_assert_int_eq(cluster_client_new(nullptr, &light.rpc, &msg), 0);
 }
 
 static void teardown(void)
@@ -43,8 +43,9 @@ static uint64_t in_last_shard(void)
 
 static int make_directory(uint64_t *ret_ino)
 {
-    return light_client_mkdir(
-        &light, (struct fs_name){ in_last_shard(), "new" }, 5, NULL, ret_ino);
+    return light_client_mkdir(&light,
+                              (struct fs_name){ in_last_shard(), "new" }, 5,
+                              nullptr, ret_ino);
 }
 
 START_TEST(a_read_needs_only_its_own_shard)

@@ -37,7 +37,7 @@ static int read_some(int64_t since_ms)
 {
     ck_assert_msg(clock_mono_ms() - since_ms < NODE_WORLD_PATIENCE_MS, "%s",
                   events);
-    return feed_read(feed, clock_mono_ms() + 100, note, NULL);
+    return feed_read(feed, clock_mono_ms() + 100, note, nullptr);
 }
 
 /* The listener is `two`. */
@@ -47,7 +47,7 @@ static void listen_to(uint64_t root, const char *cursor)
         .root = root, .cursor = cursor, .keep_s = 3600, .skips_own = true
     };
 
-    OK(fs_open_feed(two, &config, &feed, NULL));
+    OK(fs_open_feed(two, &config, &feed, nullptr));
     for (int64_t since_ms = clock_mono_ms(); !feed_is_started(feed);) {
         OK(read_some(since_ms));
     }
@@ -56,7 +56,7 @@ static void listen_to(uint64_t root, const char *cursor)
 static void stop_listening(void)
 {
     feed_close(feed);
-    feed = NULL;
+    feed = nullptr;
     skips_modify = false;
     events[0] = '\0';
 }
@@ -84,14 +84,14 @@ START_TEST(a_close_is_reported_only_when_it_happens)
 {
     struct fs_created made;
 
-    listen_to(dir, NULL);
+    listen_to(dir, nullptr);
     OK(fs_create(&mounted, dir, "log", 0644, O_WRONLY, &made));
     expect("create log;");
     OK(fs_write(&mounted, made.file, 0, "line", 4));
     expect("modify log;");
     set_mode(made.entry.ino);
     expect("attrib log;");
-    OK(fs_close(made.file, NULL, NULL));
+    OK(fs_close(made.file, nullptr, nullptr));
     expect("close log;");
     mount_write(made.entry.ino, 1, 4, 100);
     expect("modify log;close log;");
@@ -108,11 +108,11 @@ static uint64_t listen_to_leased(void)
 {
     struct fs_entry made;
 
-    listen_to(dir, NULL);
+    listen_to(dir, nullptr);
     OK(fs_mkdir(&mounted, dir, "leased", 0755, &made));
     expect("create leased;");
     stop_listening();
-    listen_to(made.ino, NULL);
+    listen_to(made.ino, nullptr);
     return made.ino;
 }
 
@@ -133,7 +133,7 @@ START_TEST(a_close_keeps_its_place_among_the_changes_of_its_file)
     if (_i % 3 == 2) { /* this recalls the lease */
         OK(fs_whole_lookup(one, (struct fs_name){ root, "b" }, &info));
     }
-    OK(fs_close(made.file, NULL, NULL));
+    OK(fs_close(made.file, nullptr, nullptr));
     if (_i < 3) {
         OK(fs_rename(&mounted, root, "b", root, "c", 0));
         expect("create a;move a b;close b;move b c;");
@@ -154,7 +154,7 @@ END_TEST
 
 START_TEST(a_rename_over_the_root_removes_it)
 {
-    listen_to(make_dir("root", 0), NULL);
+    listen_to(make_dir("root", 0), nullptr);
     (void)make_dir("other", 0);
     OK(fs_rename(&mounted, dir, "other", dir, "root", RENAME_EXCHANGE));
     (void)make_dir("third", 0);
@@ -168,11 +168,11 @@ START_TEST(only_the_changes_of_others_below_the_root_count)
     uint64_t root = make_dir("root", 1);
     const struct fs_name inside = { root, "in" };
 
-    listen_to(root, NULL);
+    listen_to(root, nullptr);
     (void)put(at("out"), 1, 10);
     OK(fs_rename(&mounted, dir, "out", root, "in", 0));
     expect("create in;");
-    OK(fs_whole_remove(two, inside, ANY, NULL));
+    OK(fs_whole_remove(two, inside, ANY, nullptr));
     (void)put(inside, 1, 10);
     OK(fs_rename(&mounted, root, "in", dir, "out", 0));
     expect("put in;delete in;");
@@ -188,7 +188,7 @@ START_TEST(paths_are_those_of_the_time_of_the_change)
     uint64_t file = put((struct fs_name){ far, "a" }, 1, 10).ino;
     char *cursor;
 
-    listen_to(dir, NULL);
+    listen_to(dir, nullptr);
     cursor = feed_cursor(feed);
     stop_listening();
     set_mode(file);
@@ -220,29 +220,29 @@ static void listen_to_past_removal(void)
     char *cursor;
 
     (void)put(file, 1, 10);
-    listen_to(dir, NULL);
+    listen_to(dir, nullptr);
     for (int64_t since_ms = clock_mono_ms(); !feed_is_drained(feed);) {
         OK(read_some(since_ms));
     }
     config.cursor = cursor = feed_cursor(feed);
     stop_listening();
-    OK(fs_whole_remove(one, file, ANY, NULL));
+    OK(fs_whole_remove(one, file, ANY, nullptr));
     OK(fs_rmdir(mounted.client, dir, "far"));
     OK(fs_sync(mounted.client));
-    OK(fs_open_feed(two, &config, &feed, NULL));
+    OK(fs_open_feed(two, &config, &feed, nullptr));
     free(cursor);
 }
 
 START_TEST(a_removal_waits_for_the_changes_in_a_slow_shard)
 {
-    const struct feed_item *head = NULL;
+    const struct feed_item *head = nullptr;
 
     listen_to_past_removal();
     feed->shards[1].asked_ms = 1; /* it has long been silent */
     feed->shards[1].due_ms = INT64_MAX;
     /* Other listeners give up after half of this time. */
     for (int64_t since_ms = clock_mono_ms();
-         head == NULL || feed->polled_ms < head->received_ms + 1000;
+         head == nullptr || feed->polled_ms < head->received_ms + 1000;
          head = feed_shard_head(&feed->shards[0])) {
         OK(read_some(since_ms));
         ck_assert_str_eq(events, "");
@@ -265,7 +265,7 @@ START_TEST(a_change_is_reported_for_each_hard_link)
     uint64_t file = put(at("first"), 1, 10).ino;
     struct fs_entry entry;
 
-    listen_to(dir, NULL);
+    listen_to(dir, nullptr);
     OK(fs_link(mounted.client, file, dir, "second", &entry));
     set_mode(file);
     expect("create second;attrib first;attrib second;");
@@ -287,7 +287,7 @@ START_TEST(a_link_keeps_its_name_if_its_slot_leaves_and_returns)
     char *cursor;
 
     ck_assert_ptr_nonnull(move);
-    listen_to(dir, NULL);
+    listen_to(dir, nullptr);
     OK(fs_link(mounted.client, file, parent, "second", &entry));
     expect("create d/second;");
     config.cursor = cursor = feed_cursor(feed);
@@ -303,7 +303,7 @@ START_TEST(a_link_keeps_its_name_if_its_slot_leaves_and_returns)
                                 .end = feed->shards[1].passed.offset };
     slot_set_add(&move->slots, ino_slot(parent));
     stop_listening();
-    OK(fs_open_feed(two, &config, &feed, NULL));
+    OK(fs_open_feed(two, &config, &feed, nullptr));
     feed->moves = move;
     feed->n_moves = 1;
     expect(expected);
@@ -317,7 +317,7 @@ START_TEST(a_refused_event_comes_again)
     int64_t since_ms = clock_mono_ms();
     int rc;
 
-    listen_to(dir, NULL);
+    listen_to(dir, nullptr);
     (void)put(at("file"), 1, 10);
     refusal = -EAGAIN;
     do {
@@ -334,15 +334,15 @@ END_TEST
 START_TEST(a_cursor_without_positions_gives_a_gap)
 {
     struct feed_config config = { .root = dir };
-    struct feed *refused = NULL;
+    struct feed *refused = nullptr;
     char *cursor;
 
-    OK(fs_open_feed(two, &config, &feed, NULL));
+    OK(fs_open_feed(two, &config, &feed, nullptr));
     config.cursor = cursor = feed_cursor(feed);
     stop_listening();
     listen_to(dir, cursor);
     cursor[4] = cursor[4] == '0' ? '1' : '0';
-    FAILS(fs_open_feed(two, &config, &refused, NULL), EINVAL);
+    FAILS(fs_open_feed(two, &config, &refused, nullptr), EINVAL);
     free(cursor);
     for (int64_t since_ms = clock_mono_ms(); !feed_is_drained(feed);) {
         OK(read_some(since_ms));
@@ -356,7 +356,7 @@ int main(void)
     Suite *suite = suite_create("feed");
     TCase *tcase = add_whole_case(suite);
 
-    tcase_add_checked_fixture(tcase, NULL, stop_listening);
+    tcase_add_checked_fixture(tcase, nullptr, stop_listening);
     tcase_add_test(tcase, a_close_is_reported_only_when_it_happens);
     tcase_add_loop_test(
         tcase, a_close_keeps_its_place_among_the_changes_of_its_file, 0, 12);

@@ -51,7 +51,7 @@ static void write_and_cut(struct file *file, uint64_t offset, size_t size)
     write_stripes(file, offset, size);
     while (counts_now().n_puts < n_puts) {
         ck_assert_int_lt(clock_mono_ms(), until_ms);
-        (void)nanosleep(&(struct timespec){ .tv_nsec = 1000000 }, NULL);
+        (void)nanosleep(&(struct timespec){ .tv_nsec = 1000000 }, nullptr);
     }
     file_fake_restart_all(fake, true);
 }
@@ -194,7 +194,7 @@ START_TEST(slow_syncs_let_a_stream_borrow_from_the_read_cache)
     check_stripes(INO, 0, 2 * LONG_SIZE);
     for (until_ms = clock_mono_ms() + PATIENCE_MS; has_loan();) {
         ck_assert_int_lt(clock_mono_ms(), until_ms);
-        (void)nanosleep(&(struct timespec){ .tv_nsec = 1000000 }, NULL);
+        (void)nanosleep(&(struct timespec){ .tv_nsec = 1000000 }, nullptr);
     }
     file_put(file);
     file_put(read);
@@ -211,7 +211,7 @@ START_TEST(streams_free_their_memory_without_ending_their_objects)
     }
     ck_assert_uint_gt(counts_now().n_block_syncs, 0);
     ck_assert_uint_eq(counts_now().n_commits, 0);
-    ck_assert_int_eq(by_writeback(NULL), 0);
+    ck_assert_int_eq(by_writeback(nullptr), 0);
     ck_assert_uint_eq(counts_now().n_objects_committed, 2);
     check_stripes(INO + 1, 0, LONG_SIZE);
     file_put(files[0]);
@@ -227,7 +227,7 @@ START_TEST(the_files_of_a_batch_share_one_sync)
         ck_assert_int_eq(write_at(file, 0, 300000), 0);
         file_put(file);
     }
-    ck_assert_int_eq(by_writeback(NULL), 0);
+    ck_assert_int_eq(by_writeback(nullptr), 0);
     ck_assert_uint_eq(counts_now().n_objects_committed, 4);
     ck_assert_uint_eq(counts_now().n_block_syncs, FAKE_FILE_NODES);
 }

@@ -21,7 +21,7 @@ static pthread_t begin_outage(enum file_fake_mode mode)
     pthread_t thread;
 
     file_fake_set_all(fake, mode);
-    ck_assert_int_eq(pthread_create(&thread, NULL, end_outage, NULL), 0);
+    ck_assert_int_eq(pthread_create(&thread, nullptr, end_outage, nullptr), 0);
     return thread;
 }
 
@@ -51,13 +51,13 @@ START_TEST(fsync_waits_until_the_data_is_durable)
         ck_assert_int_eq(write_at(file, 0, outages[_i].size), 0);
     }
     ck_assert_int_eq(file_fsync(file), 0);
-    ck_assert_int_eq(pthread_join(thread, NULL), 0);
+    ck_assert_int_eq(pthread_join(thread, nullptr), 0);
 
     file_fake_restart_all(fake, true);
     other = open_in(file_fake_second_store(fake), INO);
     thread = begin_outage(FAKE_GONE);
     ck_assert(reads_back(other, 0, outages[_i].size));
-    ck_assert_int_eq(pthread_join(thread, NULL), 0);
+    ck_assert_int_eq(pthread_join(thread, nullptr), 0);
     file_put(other);
     file_put(file);
 }
@@ -66,7 +66,7 @@ END_TEST
 static void *flush_overtaken(void *file)
 {
     ck_assert_int_eq(file_flush(file), -EIO);
-    return NULL;
+    return nullptr;
 }
 
 START_TEST(a_stat_does_not_wait_for_the_flush_of_overtaken_data)
@@ -82,7 +82,8 @@ START_TEST(a_stat_does_not_wait_for_the_flush_of_overtaken_data)
     file_put(open_file(INO));
     file_fake_set_timeout(fake, PATIENCE_MS);
     file_fake_set_all(fake, FAKE_GONE);
-    ck_assert_int_eq(pthread_create(&thread, NULL, flush_overtaken, file), 0);
+    ck_assert_int_eq(pthread_create(&thread, nullptr, flush_overtaken, file),
+                     0);
     while (
         !file_store_is_stalled(file_fake_store(fake), clock_mono_ms() - 250)) {
         (void)usleep(1000);
@@ -90,7 +91,7 @@ START_TEST(a_stat_does_not_wait_for_the_flush_of_overtaken_data)
     ck_assert_int_eq(file_drop_overtaken(file, false), 0);
     ck_assert(file_may_be_overtaken(file));
     file_fake_set_all(fake, FAKE_OK);
-    ck_assert_int_eq(pthread_join(thread, NULL), 0);
+    ck_assert_int_eq(pthread_join(thread, nullptr), 0);
     ck_assert(!file_may_be_overtaken(file));
     file_put(other);
     file_put(file);

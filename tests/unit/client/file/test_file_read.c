@@ -348,7 +348,7 @@ int __wrap_objio_read(struct objio *objio,
                       size_t length,
                       uint8_t *target)
 {
-    if (appender == NULL || !object->may_be_deleted) {
+    if (appender == nullptr || !object->may_be_deleted) {
         return __real_objio_read(objio, object, offset, length, target);
     }
     ck_assert_int_eq(write_at(appender, shard_attr(INO).size, PAGE), 0);
@@ -367,7 +367,7 @@ START_TEST(a_growing_file_is_read_from_nodes_that_have_left_the_list)
     reader = open_in(file_fake_second_store(fake), INO);
     appender = writer;
     expect_range(reader, SIZE / 4, PAGE);
-    appender = NULL;
+    appender = nullptr;
     ck_assert_uint_gt(shard_attr(INO).size, SIZE / 2);
     file_put(reader);
     file_put(writer);

@@ -24,7 +24,7 @@ static void start(bool discard)
     fake = file_fake_new(&config);
     bytes = calloc(1, MIB);
     buffer = malloc(MIB);
-    ck_assert(bytes != NULL && buffer != NULL);
+    ck_assert(bytes != nullptr && buffer != nullptr);
 }
 
 static void setup_keeping(void)

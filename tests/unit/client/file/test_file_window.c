@@ -25,7 +25,7 @@ static void start(uint64_t cache_size)
     fake = file_fake_new(&config);
     bytes = calloc(1, MIB);
     buffer = malloc(MIB);
-    ck_assert(bytes != NULL && buffer != NULL);
+    ck_assert(bytes != nullptr && buffer != nullptr);
 }
 
 static void setup_large_cache(void)

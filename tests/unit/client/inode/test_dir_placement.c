@@ -142,10 +142,11 @@ uint64_t __wrap_session_number(struct session *session)
 static unsigned count_leaving(bool is_leased, unsigned n_files)
 {
     const uint64_t parent = ino_make(PARENT * WIDTH, 1);
-    const struct dir_slot_tree tree = { NULL, parent, 9, N_SHARDS, is_leased };
+    const struct dir_slot_tree tree = { nullptr, parent, 9, N_SHARDS,
+                                        is_leased };
     unsigned n = 0;
 
-    dir_placement_init(&placement, NULL, NULL);
+    dir_placement_init(&placement, nullptr, nullptr);
     n_queries = 0;
     for (unsigned i = 0; i < 32; i++) {
         unsigned slot = dir_placement_slot(&placement, &tree, parent, S_IFDIR);
@@ -190,7 +191,7 @@ START_TEST(a_rotation_omits_large_and_unresponsive_shards)
     fill(100, 0);
     loads[0].n_inodes = META_COUNT_UNKNOWN;
     loads[1].n_inodes = 1000000;
-    dir_placement_init(&placement, NULL, NULL);
+    dir_placement_init(&placement, nullptr, nullptr);
     for (uint64_t turn = 0; turn < N_SHARDS - 2; turn++) {
         chosen |= 1u << dir_placement_rotate(&placement, PARENT, false, turn);
         ck_assert_uint_eq(dir_placement_rotate(&placement, PARENT, true, turn),

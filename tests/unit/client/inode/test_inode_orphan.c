@@ -29,7 +29,7 @@ static void set_up(void)
     last_pruned = 0;
     n_prunes = 0;
     ck_assert_int_eq(inode_table_new(1000, 4, &table), 0);
-    inode_table_set_kernel(table, NULL, prune, NULL);
+    inode_table_set_kernel(table, nullptr, prune, nullptr);
 }
 
 static void tear_down(void)

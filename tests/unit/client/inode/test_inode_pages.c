@@ -130,7 +130,7 @@ static struct inode *open_and_read(uint64_t ino)
     ck_assert_int_eq(inode_get(table, ino, &opened), 0);
     learn(opened, shard_version);
     (void)inode_size_export(opened, shard_size, inode_size_stamp(opened));
-    ck_assert_int_eq(inode_open(opened, NULL), 0);
+    ck_assert_int_eq(inode_open(opened, nullptr), 0);
     inode_pages_open(opened, O_RDONLY);
     read_pages(opened);
     return opened;
@@ -140,7 +140,7 @@ static void set_up(void)
 {
     const struct inode_pages_hooks hooks = { invalidate, raise_size,
                                              inode_last_attr, revalidate,
-                                             NULL };
+                                             nullptr };
     sem_t *events[] = { &invalidated, &blocked, &unblocked, &replied, &raised };
 
     for (size_t i = 0; i < sizeof events / sizeof(sem_t *); i++) {

@@ -44,7 +44,7 @@ int __wrap_session_note_closes(struct session *session,
     (void)session;
     (void)inos;
     is_reporting = true;
-    (void)poll(NULL, 0, 100);
+    (void)poll(nullptr, 0, 100);
     n_reported += n;
     return 0;
 }
@@ -56,10 +56,10 @@ START_TEST(a_flush_includes_the_closes_that_the_worker_has_taken)
 {
     struct session *session = (void *)&announcer; /* never dereferenced */
 
-    ck_assert_int_eq(announcer_start(&announcer, session, NULL, NULL), 0);
+    ck_assert_int_eq(announcer_start(&announcer, session, nullptr, nullptr), 0);
     announcer_note_close(&announcer, 7, true);
     while (!is_reporting) {
-        (void)poll(NULL, 0, 1);
+        (void)poll(nullptr, 0, 1);
     }
     announcer_flush(&announcer);
     ck_assert_uint_eq(n_reported, 1);

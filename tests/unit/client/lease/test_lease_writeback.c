@@ -33,7 +33,7 @@ START_TEST(changes_do_not_wait_for_a_shard_without_a_leader)
     ck_assert_uint_eq(session_n_deferred(session), 1);
     meta_fake_lead(&fake, 0, 1);
     while (session_n_deferred(session) > 0) {
-        (void)nanosleep(&(struct timespec){ .tv_nsec = 10000000 }, NULL);
+        (void)nanosleep(&(struct timespec){ .tv_nsec = 10000000 }, nullptr);
     }
 }
 END_TEST
@@ -43,9 +43,9 @@ static void wait_for_leader(void)
 {
     bool has_leader = false;
 
-    when_committing = NULL;
+    when_committing = nullptr;
     while (!has_leader) {
-        (void)nanosleep(&(struct timespec){ .tv_nsec = 10000000 }, NULL);
+        (void)nanosleep(&(struct timespec){ .tv_nsec = 10000000 }, nullptr);
         (void)pthread_mutex_lock(&fake.lock);
         has_leader = fake.shards[1].leader != 0;
         (void)pthread_mutex_unlock(&fake.lock);
@@ -86,7 +86,7 @@ START_TEST(a_shard_without_a_leader_keeps_no_bytes_from_others)
 {
     lose_second_shard();
     while (session_n_deferred(session) > 0) {
-        (void)nanosleep(&(struct timespec){ .tv_nsec = 10000000 }, NULL);
+        (void)nanosleep(&(struct timespec){ .tv_nsec = 10000000 }, nullptr);
     }
     ck_assert_uint_eq(committed, 0);
     meta_fake_lead(&fake, 1, 1);
@@ -111,7 +111,7 @@ END_TEST
 
 static void work_elsewhere(void)
 {
-    when_committing = NULL;
+    when_committing = nullptr;
     ck_assert_int_eq(create(DIR, "late", 901), 0);
 }
 
@@ -152,7 +152,7 @@ START_TEST(many_ops_are_sent_before_they_are_old)
         ck_assert_int_eq(create(DIR, name, 900 + i), 0);
         while ((i == 2047 || i == n - 1) &&
                session_n_deferred(session) > n_recent) {
-            (void)nanosleep(&(struct timespec){ .tv_nsec = 10000000 }, NULL);
+            (void)nanosleep(&(struct timespec){ .tv_nsec = 10000000 }, nullptr);
         }
         ck_assert(i >= 2047 || session_n_deferred(session) == i + 1);
     }

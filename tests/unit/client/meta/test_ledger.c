@@ -74,7 +74,7 @@ static uint64_t get_value(const Gabion__SavedMount *saved)
 START_TEST(a_kill_leaves_all_records_of_a_put_or_none)
 {
     _Atomic uint64_t *acknowledged =
-        mmap(NULL, sizeof *acknowledged, PROT_READ | PROT_WRITE,
+        mmap(nullptr, sizeof *acknowledged, PROT_READ | PROT_WRITE,
              MAP_SHARED | MAP_ANONYMOUS, -1, 0);
 
     for (unsigned i = 0; i < 100; i++) {
@@ -89,7 +89,7 @@ START_TEST(a_kill_leaves_all_records_of_a_put_or_none)
             (void)usleep(100);
         }
         ck_assert(kill(child, SIGKILL) == 0 &&
-                  waitpid(child, NULL, 0) == child);
+                  waitpid(child, nullptr, 0) == child);
         ck_assert_uint_le(get_value(reopen()) - *acknowledged, 1);
     }
     (void)munmap(acknowledged, sizeof *acknowledged);
@@ -114,8 +114,8 @@ START_TEST(damage_is_reported_or_changes_nothing)
         ck_assert_int_gt(
             pwrite(fd, wrong, _i == 0 ? 1 : sizeof wrong, (off_t)at), 0);
         saved = reopen();
-        n_reported += ledger_damage(ledger) != NULL;
-        ck_assert(ledger_damage(ledger) != NULL || get_value(saved) == 2);
+        n_reported += ledger_damage(ledger) != nullptr;
+        ck_assert(ledger_damage(ledger) != nullptr || get_value(saved) == 2);
     }
     ck_assert_uint_gt(n_reported, 100);
 }

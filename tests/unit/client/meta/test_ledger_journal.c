@@ -67,7 +67,7 @@ static void tear_down(void)
 {
     ledger_close(ledger);
     (void)close(fd);
-    journal_dir_visit(folder, remove_journal, NULL);
+    journal_dir_visit(folder, remove_journal, nullptr);
     ck_assert_int_eq(rmdir(folder), 0);
     arena_close(&arena);
 }
@@ -96,15 +96,16 @@ static void add_changes(size_t n)
         Gabion__SavedPiece piece = GABION__SAVED_PIECE__INIT;
         struct ledger_record record = { .key = { LEDGER_PIECES, n_changes, 0 },
                                         .message = &piece.base };
-        uint8_t *stripe =
-            n_changes % 2 == 1 ? ledger_take_stripe(ledger, STRIPE_SIZE) : NULL;
+        uint8_t *stripe = n_changes % 2 == 1
+                              ? ledger_take_stripe(ledger, STRIPE_SIZE)
+                              : nullptr;
         Gabion__SavedPlace place;
 
         ck_assert_uint_lt(n_changes, CHANGES_MAX);
         numbers[n_changes] = ledger_pin_new_change(ledger);
         piece.ino = n_changes;
-        fill(stripe != NULL ? stripe : own, n_changes);
-        if (stripe != NULL) {
+        fill(stripe != nullptr ? stripe : own, n_changes);
+        if (stripe != nullptr) {
             record.file = ledger_find_stripe(ledger, stripe);
             place = ledger_place_of(record.file, stripe, PIECE_SIZE);
             piece.place = &place;
@@ -112,7 +113,7 @@ static void add_changes(size_t n)
             piece.data = (ProtobufCBinaryData){ PIECE_SIZE, own };
         }
         ledger_put_all(ledger, &record, 1);
-        if (stripe != NULL) {
+        if (stripe != nullptr) {
             ledger_release_stripe(ledger, stripe);
         }
     }
@@ -140,7 +141,7 @@ static void await_recycling(void)
             settled = dir.settled;
             journal_dir_close(&dir);
         }
-        (void)poll(NULL, 0, 10);
+        (void)poll(nullptr, 0, 10);
     }
 }
 
@@ -173,7 +174,7 @@ static size_t check_replay(const char *path, size_t first, size_t end)
 
     ck_assert_int_eq(ledger_create(own_fd, &own), 0);
     ck_assert_int_eq(ledger_claim_journal(own, path), 0);
-    ck_assert_int_eq(ledger_load_journal(own, NULL, &settled), 0);
+    ck_assert_int_eq(ledger_load_journal(own, nullptr, &settled), 0);
     ck_assert(first == n_changes || settled <= numbers[first]);
     end = check_pieces(ledger_read(own, &arena), first, end);
     ledger_close(own);
@@ -197,7 +198,7 @@ static size_t kill_and_replay(size_t end)
     const char *path = journal_path();
 
     ledger_close(ledger);
-    ledger = NULL;
+    ledger = nullptr;
     return check_replay(path, n_settled, end);
 }
 
@@ -236,7 +237,7 @@ static void write_file_back(const char *to,
 
 static void write_back(const char *to, unsigned percent, unsigned seed)
 {
-    struct dirent **entries = NULL;
+    struct dirent **entries = nullptr;
     int n = scandir(journal_path(), &entries, is_file, alphasort);
 
     (void)mkdir(to, 0700);
@@ -325,7 +326,7 @@ START_TEST(a_gap_stops_promises_until_it_is_settled)
     settle_up_to(n_changes);
     while (!ledger_may_promise(ledger)) {
         ck_assert_int_lt(clock_mono_ms(), deadline_ms);
-        (void)poll(NULL, 0, 10);
+        (void)poll(nullptr, 0, 10);
     }
     add_changes(3);
     ck_assert_uint_eq(kill_and_replay(10), 10);
@@ -337,7 +338,7 @@ START_TEST(stripes_stay_within_the_bound)
     const size_t size = (size_t)64 << 20;
     size_t n = 0;
 
-    while (ledger_take_stripe(ledger, size) != NULL) {
+    while (ledger_take_stripe(ledger, size) != nullptr) {
         ck_assert_uint_lt(++n * size, SPOOL_SIZE_MAX);
     }
     ck_assert(ledger_is_crowded(ledger));

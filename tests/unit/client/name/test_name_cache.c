@@ -52,8 +52,8 @@ static void count_rpc(void)
     void (*hook)(void) = before_reply;
 
     n_rpcs++;
-    before_reply = NULL;
-    if (hook != NULL) {
+    before_reply = nullptr;
+    if (hook != nullptr) {
         hook();
     }
 }
@@ -63,7 +63,7 @@ static void grant(Gabion__ReadDirReply *page)
     page->is_shared = true;
     n_fetched += page->n_entry + page->n_changed;
     for (size_t i = 0; i < page->n_entry; i++) {
-        if (page->entry[i]->attr != NULL) {
+        if (page->entry[i]->attr != nullptr) {
             page->entry[i]->attr->is_shared = true;
         }
     }
@@ -98,8 +98,8 @@ static Gabion__Attr read_name(uint64_t parent, const char *name)
     Gabion__AttrReply *reply;
 
     ck_assert_int_eq(meta_read_lookup(shard.reader, &request, &reply), 0);
-    attr = reply->attr != NULL ? *reply->attr : attr;
-    gabion__attr_reply__free_unpacked(reply, NULL);
+    attr = reply->attr != nullptr ? *reply->attr : attr;
+    gabion__attr_reply__free_unpacked(reply, nullptr);
     return attr;
 }
 
@@ -115,16 +115,16 @@ int __wrap_meta_client_find_name(struct meta_client *client,
     ck_assert_int_eq(meta_read_lookup(shard.reader, &request, &reply), 0);
     reply->is_shared = true;
     reply->cookie = is_old_node ? 0 : reply->cookie;
-    if (reply->attr == NULL && request.wants_next) {
+    if (reply->attr == nullptr && request.wants_next) {
         ck_assert_int_eq(meta_read_range(shard.reader, &request, reply), 0);
         n_filtered += reply->name_filter.len / NAME_FILTER_BYTES_PER_NAME;
-    } else if (reply->attr == NULL) {
-        gabion__attr_reply__free_unpacked(reply, NULL);
-        reply = NULL;
+    } else if (reply->attr == nullptr) {
+        gabion__attr_reply__free_unpacked(reply, nullptr);
+        reply = nullptr;
     }
     count_rpc();
     *ret_reply = reply;
-    return reply != NULL ? 0 : -ENOENT;
+    return reply != nullptr ? 0 : -ENOENT;
 }
 
 int __wrap_meta_client_get_attrs(struct meta_client *client,
@@ -286,7 +286,7 @@ static void check_listing(uint64_t parent)
             after = entry->cookie;
         }
         is_end = page->end;
-        gabion__read_dir_reply__free_unpacked(page, NULL);
+        gabion__read_dir_reply__free_unpacked(page, nullptr);
     }
     ck_assert_uint_eq(n, meta_fixture_attr(&shard, parent).size);
 }
@@ -313,7 +313,7 @@ static void toggle_here(const char *name, bool is_leased)
 
     inode_change_begin(inodes, dir, &change);
     target = toggle(name);
-    inode_change_end(&change, NULL);
+    inode_change_end(&change, nullptr);
     name_cache_note(cache, dir, name, target, &change, true);
     ck_assert(!is_leased || name_cache_put(cache, dir, name, target) == 0);
 }
@@ -461,7 +461,7 @@ START_TEST(a_refused_change_leaves_no_name)
     ck_assert_int_eq(
         name_cache_put(cache, dir, "lost", (struct name_target){ 9, S_IFREG }),
         0);
-    name_cache_release(cache, dir, NULL, NULL);
+    name_cache_release(cache, dir, nullptr, nullptr);
     name_cache_discard(cache, _i == 0 ? dir : NAME_CACHE_ALL);
     ck_assert_uint_eq(check_name(dir, "lost"), 0);
 }
@@ -506,7 +506,7 @@ START_TEST(creating_in_turns_fetches_each_filter_once)
     n_fetched = n_rpcs = 0;
     for (unsigned i = 0; i < 1000; i++) {
         if (i % 100 == 99) {
-            name_cache_release(cache, dir, NULL, NULL);
+            name_cache_release(cache, dir, nullptr, nullptr);
             toggle_elsewhere(scattered_name(n + i, n));
             take_lease();
             ck_assert_uint_ne(check_name(dir, scattered_name(n + i, n)), 0);
@@ -531,7 +531,7 @@ START_TEST(filters_follow_a_directory_that_grows)
     check_listing(dir);
     for (unsigned i = 0; i < n; i++) {
         if (i % 100 == 0) {
-            name_cache_release(cache, dir, NULL, NULL);
+            name_cache_release(cache, dir, nullptr, nullptr);
             take_lease();
         }
         ck_assert_uint_eq(check_name(dir, scattered_name(i, n)), 0);
@@ -678,7 +678,7 @@ START_TEST(a_subtree_omits_a_leased_directory_without_a_recall)
     ck_assert_uint_eq(reply->n_subtree, 1);
     ck_assert_uint_eq(reply->subtree[0]->attr->ino, unleased);
     ck_assert_uint_eq(meta_reader_take_conflict(shard.reader).ino, 0);
-    gabion__read_dir_reply__free_unpacked(reply, NULL);
+    gabion__read_dir_reply__free_unpacked(reply, nullptr);
 }
 END_TEST
 
@@ -697,7 +697,7 @@ START_TEST(random_steps_agree_with_the_shard)
         const char *name = name_of((unsigned)(hash_u64(~i) % 140));
 
         if (step == 0 && is_leased) {
-            name_cache_release(cache, dir, NULL, NULL);
+            name_cache_release(cache, dir, nullptr, nullptr);
         } else if (step == 0) {
             take_lease();
         } else if (step == 1) {

@@ -91,7 +91,7 @@ static struct storage storage_of(uint64_t ino)
     }
     storage.is_encrypted =
         layout->extent[0]->stream != 0 || object_id_key(&storage.object) != 0;
-    gabion__inode_info__free_unpacked(info, NULL);
+    gabion__inode_info__free_unpacked(info, nullptr);
     return storage;
 }
 
@@ -132,7 +132,7 @@ START_TEST(a_published_file_is_seen_by_all_clients)
     FAILS(fs_lookup(mounted.client, dir, "f", &entry), ENOENT);
     OK(fs_draft_publish(draft, at("f"), ABSENT, &properties, &made));
     FAILS(fs_draft_write(draft, "x", 1), EINVAL);
-    FAILS(publish(draft, at("g"), ANY, NULL), EINVAL);
+    FAILS(publish(draft, at("g"), ANY, nullptr), EINVAL);
     fs_draft_free(draft);
     expect_file(at("f"), 1, sizes[_i]);
 
@@ -158,14 +158,14 @@ START_TEST(a_refused_draft_can_be_published_elsewhere)
     struct fs_draft *draft = make_draft(one, dir, 2, sizes[_i]);
     struct fs_info old = put(at("f"), 1, 10);
 
-    OK(fs_whole_rmdir(two, at("gone"), NULL));
+    OK(fs_whole_rmdir(two, at("gone"), nullptr));
     mount_write(old.ino, 1, 0, 10);
-    FAILS(publish(draft, at("f"), ABSENT, NULL), EUCLEAN);
-    FAILS(publish(draft, at("f"), unchanged(&old), NULL), EUCLEAN);
-    FAILS(publish(draft, at("d"), ANY, NULL), EISDIR);
-    FAILS(publish(draft, nowhere, ANY, NULL), ENOENT);
+    FAILS(publish(draft, at("f"), ABSENT, nullptr), EUCLEAN);
+    FAILS(publish(draft, at("f"), unchanged(&old), nullptr), EUCLEAN);
+    FAILS(publish(draft, at("d"), ANY, nullptr), EISDIR);
+    FAILS(publish(draft, nowhere, ANY, nullptr), ENOENT);
     old = put(elsewhere, 1, 10);
-    OK(publish(draft, elsewhere, unchanged(&old), NULL));
+    OK(publish(draft, elsewhere, unchanged(&old), nullptr));
     fs_draft_free(draft);
     expect_file(at("f"), 1, 10);
     expect_file(elsewhere, 2, sizes[_i]);
@@ -199,7 +199,7 @@ START_TEST(an_idle_draft_is_committed_and_kept_until_it_is_freed)
         keep_waiting(&since_ms);
         OK(meta_client_get_attr(one->meta, inode_number(idle->inode), &attr));
     }
-    OK(publish(idle, at("f"), ABSENT, NULL));
+    OK(publish(idle, at("f"), ABSENT, nullptr));
     fs_draft_free(idle);
     expect_file(at("f"), 1, STAGED_SIZE);
 }
@@ -256,7 +256,7 @@ START_TEST(a_file_of_another_shard_is_shared_and_outlived)
     fs_draft_free(draft);
     ck_assert(is_stored_in(info.ino, storage));
 
-    OK(fs_whole_remove(one, far, ANY, NULL));
+    OK(fs_whole_remove(one, far, ANY, nullptr));
     await_freed(range.ino);
     expect_file(at("f"), 1, STAGED_SIZE);
 }
@@ -362,7 +362,7 @@ START_TEST(thousands_of_ranges_make_one_file)
     }
     OK(fs_draft_new(one, dir, &draft));
     OK(fs_draft_append(draft, ranges, n));
-    OK(publish(draft, at("f"), ABSENT, NULL));
+    OK(publish(draft, at("f"), ABSENT, nullptr));
     fs_draft_free(draft);
     reader = open_reader(two, at("f"));
     n_before = n_extents_fetched(two);
@@ -389,7 +389,7 @@ static int append_alone(struct fs_range range)
 
     OK(fs_draft_new(one, dir, &draft));
     rc = fs_draft_append(draft, &range, 1);
-    ck_assert_int_eq(publish(draft, at("f"), ANY, NULL), rc);
+    ck_assert_int_eq(publish(draft, at("f"), ANY, nullptr), rc);
     fs_draft_free(draft);
     return rc;
 }
@@ -424,7 +424,7 @@ START_TEST(a_reader_sees_what_a_mount_has_closed)
 
     OK(fs_mkdir(&mounted, dir, "d", 0755, &leased));
     OK(fs_create(&mounted, leased.ino, "f", 0644, O_WRONLY, &created));
-    OK(fs_close(created.file, NULL, NULL));
+    OK(fs_close(created.file, nullptr, nullptr));
     mount_write(created.entry.ino, 1, MIB, SHORT_SIZE);
     reader = open_reader(two, (struct fs_name){ leased.ino, "f" });
     ck_assert(has_pattern(reader, MIB, SHORT_SIZE, 1, MIB));
@@ -448,7 +448,7 @@ START_TEST(a_reader_keeps_a_replaced_file_alive)
     uint64_t unused = put(at("f"), 2, 10).ino;
     Gabion__Attr attr;
 
-    OK(fs_whole_remove(one, at("f"), ANY, NULL));
+    OK(fs_whole_remove(one, at("f"), ANY, nullptr));
     await_freed(unused);
     OK(meta_client_get_attr(one->meta, held, &attr));
     ck_assert(has_pattern(reader, 0, STAGED_SIZE, 1, 0));
@@ -528,15 +528,15 @@ static void sample_memory(struct transfer *transfer)
 static void *run_transfer(void *context)
 {
     struct transfer *transfer = context;
-    struct fs_reader *reader = NULL;
-    struct fs_draft *draft = NULL;
+    struct fs_reader *reader = nullptr;
+    struct fs_draft *draft = nullptr;
     int rc = fs_draft_new(transfer->client, dir, &draft);
 
     rc = rc != 0 ? rc : write_pattern(draft, transfer->index, transfer->size);
     sample_memory(transfer);
     (void)pthread_barrier_wait(&all_written);
     transfer->rc =
-        rc != 0 ? rc : publish(draft, at(transfer->name), ABSENT, NULL);
+        rc != 0 ? rc : publish(draft, at(transfer->name), ABSENT, nullptr);
     fs_draft_free(draft);
     transfer->is_intact =
         fs_reader_open(transfer->client, at(transfer->name), FS_ANY_SPAN,
@@ -544,19 +544,19 @@ static void *run_transfer(void *context)
         has_pattern(reader, 0, transfer->size, transfer->index, 0);
     sample_memory(transfer);
     fs_reader_close(reader);
-    return NULL;
+    return nullptr;
 }
 
 static void run_transfers(struct transfer *transfers, unsigned n)
 {
-    OK(pthread_barrier_init(&all_written, NULL, n));
+    OK(pthread_barrier_init(&all_written, nullptr, n));
     for (unsigned i = 0; i < n; i++) {
         transfers[i].index = i;
-        OK(pthread_create(&transfers[i].thread, NULL, run_transfer,
+        OK(pthread_create(&transfers[i].thread, nullptr, run_transfer,
                           &transfers[i]));
     }
     for (unsigned i = 0; i < n; i++) {
-        OK(pthread_join(transfers[i].thread, NULL));
+        OK(pthread_join(transfers[i].thread, nullptr));
     }
     OK(pthread_barrier_destroy(&all_written));
 }

@@ -71,11 +71,11 @@ static void expire_session(void)
         struct meta_submission submission = { .shard = shard,
                                               .ops = &first,
                                               .n_ops = 1 };
-        Gabion__SubmitReply *reply = NULL;
+        Gabion__SubmitReply *reply = nullptr;
         int rc = __real_meta_client_submit(one->meta, &submission, &reply);
 
         ck_assert(rc == 0 || rc == -ESTALE);
-        gabion__submit_reply__free_unpacked(reply, NULL);
+        gabion__submit_reply__free_unpacked(reply, nullptr);
     }
 }
 
@@ -95,15 +95,15 @@ static int submit_as_planned(struct meta_client *client,
         ck_assert_uint_le(gabion__op__get_packed_size(submission->ops[0]),
                           sizeof bytes);
         delayed = gabion__op__unpack(
-            NULL, gabion__op__pack(submission->ops[0], bytes), bytes);
+            nullptr, gabion__op__pack(submission->ops[0], bytes), bytes);
         return -ETIMEDOUT;
     }
     if (planned.fault != EXPIRED_BEFORE) {
         OK(__real_meta_client_submit(client, submission, ret_reply));
-        gabion__submit_reply__free_unpacked(*ret_reply, NULL);
-        *ret_reply = NULL;
+        gabion__submit_reply__free_unpacked(*ret_reply, nullptr);
+        *ret_reply = nullptr;
     }
-    if (planned.meanwhile != NULL) {
+    if (planned.meanwhile != nullptr) {
         planned.meanwhile();
     }
     if (planned.fault == FULL_AFTER) {
@@ -150,7 +150,7 @@ static void replace_file(void)
 {
     struct fs_draft *draft = make_draft(two, dir, 9, 10);
 
-    OK(publish(draft, at("f"), ANY, NULL));
+    OK(publish(draft, at("f"), ANY, nullptr));
     fs_draft_free(draft);
 }
 
@@ -160,15 +160,15 @@ START_TEST(a_removal_that_is_applied_after_its_timeout_is_visible)
     Gabion__SubmitReply *reply;
     struct fs_info info = put(at("f"), 1, INLINE_SIZE);
 
-    plan(GABION__OP__BODY_REMOVE, DELAYED, NULL);
-    FAILS(fs_whole_remove(one, at("f"), ANY, NULL), ETIMEDOUT);
+    plan(GABION__OP__BODY_REMOVE, DELAYED, nullptr);
+    FAILS(fs_whole_remove(one, at("f"), ANY, nullptr), ETIMEDOUT);
     OK(fs_whole_lookup(one, at("f"), &info));
     OK(fs_whole_lookup(one, at("f"), &info));
     OK(__real_meta_client_submit(one->meta, &submission, &reply));
     OK(reply->result[0]->error);
     FAILS(fs_whole_lookup(one, at("f"), &info), ENOENT);
-    gabion__submit_reply__free_unpacked(reply, NULL);
-    gabion__op__free_unpacked(delayed, NULL);
+    gabion__submit_reply__free_unpacked(reply, nullptr);
+    gabion__op__free_unpacked(delayed, nullptr);
 }
 END_TEST
 
@@ -177,8 +177,8 @@ START_TEST(an_applied_conditional_publish_succeeds)
     size_t size = sizes[_i % N_SIZES];
     struct fs_draft *draft = make_draft(one, dir, 1, size);
 
-    plan(GABION__OP__BODY_PUBLISH, _i / N_SIZES, NULL);
-    OK(publish(draft, at("f"), ABSENT, NULL));
+    plan(GABION__OP__BODY_PUBLISH, _i / N_SIZES, nullptr);
+    OK(publish(draft, at("f"), ABSENT, nullptr));
     expect_fault_has_happened();
     fs_draft_free(draft);
     expect_file(at("f"), 1, size);
@@ -190,7 +190,7 @@ START_TEST(a_publish_is_not_applied_twice)
     struct fs_draft *draft = make_draft(one, dir, 1, sizes[_i % N_SIZES]);
 
     plan(GABION__OP__BODY_PUBLISH, _i / N_SIZES, replace_file);
-    OK(publish(draft, at("f"), ANY, NULL));
+    OK(publish(draft, at("f"), ANY, nullptr));
     expect_fault_has_happened();
     fs_draft_free(draft);
     expect_file(at("f"), 9, 10);
@@ -203,13 +203,13 @@ START_TEST(only_a_staged_draft_is_published_in_the_next_session)
     struct fs_draft *draft = make_draft(one, dir, 1, sizes[_i]);
     struct fs_info info;
 
-    plan(GABION__OP__BODY_PUBLISH, EXPIRED_BEFORE, NULL);
+    plan(GABION__OP__BODY_PUBLISH, EXPIRED_BEFORE, nullptr);
     if (sizes[_i] == STAGED_SIZE) {
-        OK(publish(draft, at("f"), ABSENT, NULL));
+        OK(publish(draft, at("f"), ABSENT, nullptr));
         expect_file(at("f"), 1, STAGED_SIZE);
     } else {
-        FAILS(publish(draft, at("f"), ABSENT, NULL), EIO);
-        FAILS(publish(draft, at("f"), ABSENT, NULL), EIO);
+        FAILS(publish(draft, at("f"), ABSENT, nullptr), EIO);
+        FAILS(publish(draft, at("f"), ABSENT, nullptr), EIO);
         FAILS(fs_whole_lookup(two, at("f"), &info), ENOENT);
     }
     fs_draft_free(draft);
@@ -221,7 +221,7 @@ START_TEST(a_lost_publish_still_has_its_condition)
     struct fs_draft *draft = make_draft(one, dir, 1, STAGED_SIZE);
 
     plan(GABION__OP__BODY_PUBLISH, EXPIRED_BEFORE, replace_file);
-    FAILS(publish(draft, at("f"), ABSENT, NULL), EUCLEAN);
+    FAILS(publish(draft, at("f"), ABSENT, nullptr), EUCLEAN);
     fs_draft_free(draft);
     expect_file(at("f"), 9, 10);
 }
@@ -233,7 +233,7 @@ START_TEST(a_draft_outlives_its_session)
     struct fs_draft *draft = make_draft(one, dir, 1, sizes[_i]);
 
     expire_session();
-    OK(publish(draft, at("f"), ABSENT, NULL));
+    OK(publish(draft, at("f"), ABSENT, nullptr));
     fs_draft_free(draft);
     expect_file(at("f"), 1, sizes[_i]);
 }
@@ -244,7 +244,7 @@ static void remove_subdirectory(void)
     struct fs_info info;
 
     OK(fs_whole_lookup(two, at("d"), &info));
-    OK(fs_whole_remove(two, (struct fs_name){ info.ino, "f" }, ANY, NULL));
+    OK(fs_whole_remove(two, (struct fs_name){ info.ino, "f" }, ANY, nullptr));
     OK(fs_whole_rmdir(two, at("d"), &info));
     fs_info_clear(&info);
 }
@@ -255,7 +255,7 @@ START_TEST(an_applied_publish_does_not_report_a_missing_directory)
     struct fs_draft *draft = make_draft(one, dir, 1, sizes[_i]);
 
     plan(GABION__OP__BODY_PUBLISH, EXPIRED_AFTER, remove_subdirectory);
-    ck_assert_int_eq(publish(draft, name, ABSENT, NULL),
+    ck_assert_int_eq(publish(draft, name, ABSENT, nullptr),
                      sizes[_i] == STAGED_SIZE ? -EIO : 0);
     fs_draft_free(draft);
 }
@@ -265,7 +265,7 @@ START_TEST(a_removal_is_not_applied_twice)
 {
     (void)put(at("f"), 1, 10);
     plan(GABION__OP__BODY_REMOVE, _i, replace_file);
-    ck_assert_int_eq(fs_whole_remove(one, at("f"), ANY, NULL),
+    ck_assert_int_eq(fs_whole_remove(one, at("f"), ANY, nullptr),
                      _i == REPLY_LOST ? 0 : -EIO);
     expect_file(at("f"), 9, 10);
 }
@@ -275,8 +275,8 @@ START_TEST(an_applied_removal_does_not_fail_its_condition)
 {
     struct fs_info info = put(at("f"), 1, 10);
 
-    plan(GABION__OP__BODY_REMOVE, _i, NULL);
-    ck_assert_int_eq(fs_whole_remove(one, at("f"), unchanged(&info), NULL),
+    plan(GABION__OP__BODY_REMOVE, _i, nullptr);
+    ck_assert_int_eq(fs_whole_remove(one, at("f"), unchanged(&info), nullptr),
                      _i == EXPIRED_AFTER ? -EIO : 0);
     expect_fault_has_happened();
     FAILS(fs_whole_lookup(two, at("f"), &info), ENOENT);
@@ -293,25 +293,25 @@ START_TEST(other_changes_succeed_despite_the_fault)
     struct fs_draft *draft;
 
     plan(GABION__OP__BODY_CREATE, _i == REPLY_LOST ? REPLY_LOST : EXPIRED_AFTER,
-         NULL);
+         nullptr);
     name.parent = make_dir("d", 1);
     expect_fault_has_happened();
 
     target = put(name, 2, 10);
-    plan(GABION__OP__BODY_PUBLISH, _i, NULL);
+    plan(GABION__OP__BODY_PUBLISH, _i, nullptr);
     OK(fs_whole_link(one, &source, name, unchanged(&target)));
     expect_fault_has_happened();
 
     replace_file(); /* a shard without any session would free the draft */
-    plan(GABION__OP__BODY_CREATE_DRAFT, _i, NULL);
+    plan(GABION__OP__BODY_CREATE_DRAFT, _i, nullptr);
     OK(fs_draft_new(one, dir, &draft));
     OK(whole_draft_stage(draft));
     expect_fault_has_happened();
 
-    plan(GABION__OP__BODY_CLONE, _i, NULL);
+    plan(GABION__OP__BODY_CLONE, _i, nullptr);
     OK(fs_draft_append(draft, &range, 1));
     expect_fault_has_happened();
-    OK(publish(draft, at("copy"), ABSENT, NULL));
+    OK(publish(draft, at("copy"), ABSENT, nullptr));
     fs_draft_free(draft);
     expect_file(at("copy"), 1, SHORT_SIZE);
 }
@@ -332,7 +332,7 @@ START_TEST(transfers_continue_when_a_node_stops)
     ck_assert(has_pattern(reader, 0, STAGED_SIZE, 7, 0));
     fs_reader_close(reader);
     for (unsigned i = 0; i < N_SIZES; i++) {
-        OK(publish(drafts[i], at("f"), ANY, NULL));
+        OK(publish(drafts[i], at("f"), ANY, nullptr));
         fs_draft_free(drafts[i]);
         expect_file(at("f"), i, sizes[i]);
     }
@@ -360,13 +360,13 @@ START_TEST(an_applied_message_does_not_fail_for_lack_of_space)
 {
     static const char *const names[] = { "f", "g" };
 
-    plan(GABION__OP__BODY_PUBLISH, FULL_AFTER, NULL);
+    plan(GABION__OP__BODY_PUBLISH, FULL_AFTER, nullptr);
     (void)put(at("f"), 1, INLINE_SIZE);
     expect_fault_has_happened();
     expect_file(at("f"), 1, INLINE_SIZE);
 
     (void)put(at("g"), 2, INLINE_SIZE);
-    plan(GABION__OP__BODY_REMOVE, FULL_AFTER, NULL);
+    plan(GABION__OP__BODY_REMOVE, FULL_AFTER, nullptr);
     OK(fs_whole_remove_all(one, dir, names, 2));
     expect_fault_has_happened();
 }

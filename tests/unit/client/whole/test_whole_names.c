@@ -34,8 +34,8 @@ int __wrap_meta_client_inspect(struct meta_client *client,
     if (n > 1) {
         saw_batch = true;
     }
-    after_reply = NULL;
-    if (hook != NULL) {
+    after_reply = nullptr;
+    if (hook != nullptr) {
         hook();
     }
     return rc;
@@ -107,7 +107,7 @@ START_TEST(a_walk_stops_at_the_last_directory)
     uint64_t ino;
 
     OK(fs_whole_mkdir(one, (struct fs_name){ outer, "inner" }, &properties,
-                      NULL, &inner));
+                      nullptr, &inner));
     (void)put((struct fs_name){ outer, "file" }, 1, 1);
     OK(fs_symlink(&mounted, outer, "link", "inner", &link));
     OK(walk("", &ino));
@@ -134,7 +134,7 @@ START_TEST(one_query_finds_a_directory_of_another_shard)
     ck_assert_uint_eq(ino, made);
     FAILS(fs_whole_find_directory(two, at("f"), &ino), ENOTDIR);
     FAILS(fs_whole_find_directory(two, at(".."), &ino), EINVAL);
-    OK(fs_whole_rmdir(one, at("d"), NULL));
+    OK(fs_whole_rmdir(one, at("d"), nullptr));
     FAILS(fs_whole_find_directory(two, at("d"), &ino), ENOENT);
 }
 END_TEST
@@ -152,20 +152,20 @@ START_TEST(invalid_names_and_annotations_are_refused)
     for (size_t i = 0; i < sizeof paths / sizeof *paths; i++) {
         FAILS(walk(paths[i], &ino), EINVAL);
         FAILS(fs_reader_open(one, at(paths[i]), FS_ANY_SPAN, &reader), EINVAL);
-        FAILS(fs_whole_remove(one, at(paths[i]), ANY, NULL), EINVAL);
+        FAILS(fs_whole_remove(one, at(paths[i]), ANY, nullptr), EINVAL);
     }
     FAILS(fs_whole_walk(one, dir, "d\0e", 3, &ino), EINVAL);
     memset(too_long, 'x', NAME_MAX + 1);
     FAILS(walk(too_long, &ino), ENAMETOOLONG);
     FAILS(fs_whole_mkdir(one, at("e"), &properties,
                          &(struct fs_placement){ .slot = METADATA_SLOTS },
-                         NULL),
+                         nullptr),
           EINVAL);
     properties.annotation = (struct fs_annotation){ huge, sizeof huge };
-    FAILS(fs_whole_mkdir(one, at("e"), &properties, NULL, NULL), E2BIG);
+    FAILS(fs_whole_mkdir(one, at("e"), &properties, nullptr, nullptr), E2BIG);
     properties.annotation.size--;
-    OK(fs_whole_mkdir(one, at("e"), &properties, NULL, NULL));
-    FAILS(fs_whole_mkdir(two, at("e"), &properties, NULL, NULL), EEXIST);
+    OK(fs_whole_mkdir(one, at("e"), &properties, nullptr, nullptr));
+    FAILS(fs_whole_mkdir(two, at("e"), &properties, nullptr, nullptr), EEXIST);
 }
 END_TEST
 
@@ -200,12 +200,12 @@ START_TEST(a_cached_directory_shows_all_changes_at_once)
     OK(fs_rename(&mounted, dir, "d", dir, "e", 0));
     ck_assert_uint_eq(find(one, at("d")), 0);
     cache_subdirectory("e");
-    OK(fs_whole_rmdir(one, at("e"), NULL));
+    OK(fs_whole_rmdir(one, at("e"), nullptr));
     FAILS(fs_whole_stat(one, ino, &info), ENOENT);
     FAILS(walk("e", &ino), ENOENT);
     (void)make_dir("e", (uint32_t)_i);
     cache_subdirectory("e");
-    OK(fs_whole_rmdir(two, at("e"), NULL));
+    OK(fs_whole_rmdir(two, at("e"), nullptr));
     FAILS(walk("e", &ino), ENOENT);
 }
 END_TEST
@@ -242,7 +242,7 @@ static void replace_through(struct client *client)
 {
     struct fs_draft *draft = make_draft(client, dir, 2, INLINE_SIZE);
 
-    OK(publish(draft, at("f"), ANY, NULL));
+    OK(publish(draft, at("f"), ANY, nullptr));
     fs_draft_free(draft);
 }
 
@@ -282,7 +282,7 @@ START_TEST(a_file_shows_the_removal_of_its_other_name)
     OK(fs_whole_link(one, &info, at("g"), ABSENT));
     (void)read_file(1, INLINE_SIZE);
     (void)read_file(1, INLINE_SIZE);
-    OK(fs_whole_remove(_i ? two : one, at("g"), ANY, NULL));
+    OK(fs_whole_remove(_i ? two : one, at("g"), ANY, nullptr));
     OK(fs_whole_lookup(one, at("f"), &info));
     ck_assert_uint_eq(info.n_links, 1);
 }
@@ -348,7 +348,7 @@ START_TEST(directories_near_the_root_are_spread)
         const char name[] = { (char)('0' + i), '\0' };
         struct fs_info info;
 
-        OK(fs_whole_mkdir(one, at(name), &properties, NULL, &info));
+        OK(fs_whole_mkdir(one, at(name), &properties, nullptr, &info));
         ck_assert_uint_eq(info.mode, S_IFDIR | 0750);
         is_used[info.shard] = true;
     }
@@ -417,7 +417,7 @@ END_TEST
 START_TEST(a_listing_describes_files_of_all_shards)
 {
     const struct fs_annotate note = { .properties = noted("annotation") };
-    const struct fs_list_query query = { dir, NULL, "f", 100,
+    const struct fs_list_query query = { dir, nullptr, "f", 100,
                                          .annotation_max = 4 };
     uint64_t other = make_dir("other", 1);
     struct fs_listing listing;
@@ -456,11 +456,11 @@ START_TEST(removal_obeys_its_condition)
     struct fs_info current = put(at("f"), 2, 10);
 
     (void)make_dir("d", 1);
-    FAILS(fs_whole_remove(two, at("f"), unchanged(&old), NULL), EUCLEAN);
-    OK(fs_whole_remove(two, at("f"), unchanged(&current), NULL));
-    FAILS(fs_whole_remove(two, at("f"), unchanged(&current), NULL), EUCLEAN);
-    FAILS(fs_whole_remove(two, at("f"), ANY, NULL), ENOENT);
-    FAILS(fs_whole_remove(two, at("d"), ANY, NULL), EISDIR);
+    FAILS(fs_whole_remove(two, at("f"), unchanged(&old), nullptr), EUCLEAN);
+    OK(fs_whole_remove(two, at("f"), unchanged(&current), nullptr));
+    FAILS(fs_whole_remove(two, at("f"), unchanged(&current), nullptr), EUCLEAN);
+    FAILS(fs_whole_remove(two, at("f"), ANY, nullptr), ENOENT);
+    FAILS(fs_whole_remove(two, at("d"), ANY, nullptr), EISDIR);
 }
 END_TEST
 
@@ -513,9 +513,9 @@ START_TEST(rmdir_checks_the_annotation)
     OK(annotate(two, ino, "keep", ""));
     (void)put((struct fs_name){ ino, "f" }, 1, 1);
     FAILS(fs_whole_rmdir(one, at("d"), &seen), ENOTEMPTY);
-    OK(fs_whole_remove(two, (struct fs_name){ ino, "f" }, ANY, NULL));
+    OK(fs_whole_remove(two, (struct fs_name){ ino, "f" }, ANY, nullptr));
     OK(fs_whole_rmdir(one, at("d"), &seen));
-    FAILS(fs_whole_rmdir(one, at("d"), NULL), ENOENT);
+    FAILS(fs_whole_rmdir(one, at("d"), nullptr), ENOENT);
 }
 END_TEST
 
@@ -556,7 +556,7 @@ static void *extend_annotation(void *context)
 
     for (unsigned i = 0; rc == 0 && i < N_ROUNDS; i++) {
         struct fs_annotate change = { .valid = 0 };
-        struct fs_mutex *mutex = NULL;
+        struct fs_mutex *mutex = nullptr;
         struct fs_info info = { .ino = 0 };
 
         rc = fs_whole_lock(client, dir, UINT64_MAX, true, &mutex);
@@ -568,7 +568,7 @@ static void *extend_annotation(void *context)
         fs_info_clear(&info);
         fs_whole_unlock(mutex);
     }
-    return rc == 0 ? context : NULL;
+    return rc == 0 ? context : nullptr;
 }
 
 START_TEST(a_mutex_excludes_threads_and_clients)
@@ -579,7 +579,7 @@ START_TEST(a_mutex_excludes_threads_and_clients)
 
     OK(fs_whole_lock(one, dir, 0, true, &other_slot));
     for (unsigned i = 0; i < N_THREADS; i++) {
-        OK(pthread_create(&threads[i], NULL, extend_annotation,
+        OK(pthread_create(&threads[i], nullptr, extend_annotation,
                           i % 2 == 0 ? one : two));
     }
     for (unsigned i = 0; i < N_THREADS; i++) {
@@ -614,7 +614,7 @@ static void *keep_finding(void *context)
             rc != (finder->ino != 0 ? 0 : -ENOENT) || info.ino != finder->ino;
         fs_info_clear(&info);
     }
-    return NULL;
+    return nullptr;
 }
 
 START_TEST(concurrent_lookups_share_rpcs_and_get_their_own_results)
@@ -627,10 +627,11 @@ START_TEST(concurrent_lookups_share_rpcs_and_get_their_own_results)
     }
     saw_batch = false;
     for (unsigned i = 0; i < N_THREADS; i++) {
-        OK(pthread_create(&finders[i].thread, NULL, keep_finding, &finders[i]));
+        OK(pthread_create(&finders[i].thread, nullptr, keep_finding,
+                          &finders[i]));
     }
     for (unsigned i = 0; i < N_THREADS; i++) {
-        OK(pthread_join(finders[i].thread, NULL));
+        OK(pthread_join(finders[i].thread, nullptr));
         ck_assert(!finders[i].was_wrong);
     }
     ck_assert(saw_batch);
@@ -680,7 +681,7 @@ START_TEST(one_client_may_mix_both_interfaces)
     }
     OK(fs_create(&mounted, dir, "f", 0644, O_WRONLY, &created));
     OK(fs_write(&mounted, created.file, 0, "text", 4));
-    OK(fs_close(created.file, NULL, NULL));
+    OK(fs_close(created.file, nullptr, nullptr));
     OK(fs_whole_lookup(client, at("f"), &old));
     ck_assert_uint_eq(old.size, 4);
 

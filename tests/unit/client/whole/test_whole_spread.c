@@ -21,8 +21,8 @@ int __wrap_meta_client_inspect_all(struct meta_client *client,
     int rc = __real_meta_client_inspect_all(client, queries, n, ret_infos);
 
     n_queries++;
-    after_reply = NULL;
-    if (hook != NULL) {
+    after_reply = nullptr;
+    if (hook != nullptr) {
         hook();
     }
     return rc;
@@ -58,7 +58,7 @@ static struct fs_name remote_file;
 
 static void remove_remote_file(void)
 {
-    OK(fs_whole_remove(one, remote_file, ANY, NULL));
+    OK(fs_whole_remove(one, remote_file, ANY, nullptr));
 }
 
 /* Add the file. The removal of another one invalidates what that has cached. */
@@ -68,7 +68,7 @@ static void put_uncached(void)
 
     (void)put(remote_file, 1, 1);
     (void)put(other, 1, 1);
-    OK(fs_whole_remove(one, other, ANY, NULL));
+    OK(fs_whole_remove(one, other, ANY, nullptr));
 }
 
 /* `_i` selects how the directory becomes empty. */
@@ -115,7 +115,7 @@ START_TEST(the_first_listing_after_an_own_write_needs_no_other_shard)
         keep_waiting(&since_ms);
         (void)put(remote_file, 1, 1);
         ck_assert_uint_eq(listed_size(), 1);
-        OK(fs_whole_remove(_i == 0 ? one : two, remote_file, ANY, NULL));
+        OK(fs_whole_remove(_i == 0 ? one : two, remote_file, ANY, nullptr));
     } while (n_queries > 0);
     ck_assert_uint_eq(listed_size(), 0);
 }
@@ -130,14 +130,14 @@ START_TEST(reading_ahead_omits_only_the_pages_that_fail)
     int64_t since_ms = 0;
 
     (void)put((struct fs_name){ inos[1], "f" }, 1, 1);
-    OK(fs_whole_rmdir(one, at("gone"), NULL));
+    OK(fs_whole_rmdir(one, at("gone"), nullptr));
     do {
         keep_waiting(&since_ms);
         fs_listing_clear(&pages[1]);
         fs_listing_clear(&pages[2]);
         fs_whole_list_ahead(two, &query, inos, 3, pages);
         ck_assert_ptr_null(pages[0].entries);
-    } while (pages[1].entries == NULL || pages[2].entries == NULL);
+    } while (pages[1].entries == nullptr || pages[2].entries == nullptr);
     for (size_t i = 1; i < 3; i++) {
         ck_assert_uint_eq(pages[i].directory.ino, inos[i]);
         ck_assert_uint_eq(pages[i].n_entries, i == 1);

@@ -190,7 +190,7 @@ static void expect_restored(struct cluster *c,
     block_fake_set_mode(c->fake, node, lost->source != 0 ? FAKE_UP : FAKE_DOWN);
     ck_assert_int_eq(block_restore(objio, lost, buf, &offset, &length), 0);
     ck_assert_int_eq(restore_stream_new(objio, &stream), 0);
-    restore_stream_add(stream, lost, NULL);
+    restore_stream_add(stream, lost, nullptr);
     while (!restore_stream_wait(stream)) {
     }
     ck_assert_int_eq(restore_stream_get(stream, &streamed), 0);

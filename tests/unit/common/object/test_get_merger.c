@@ -95,7 +95,7 @@ static void *run_get(void *context)
     struct get *get = context;
 
     get->rc = get_merger_run(merger, &get->op);
-    return NULL;
+    return nullptr;
 }
 
 /* Start a get, and wait for that many RPCs so far and gets that are held. */
@@ -106,7 +106,7 @@ static void add_get(uint32_t node, unsigned rpcs, unsigned held)
 
     get->op =
         (struct block_op){ .type = BLOCK_GET, .node = node, .offset = n_gets };
-    ck_assert_int_eq(pthread_create(&get->thread, NULL, run_get, get), 0);
+    ck_assert_int_eq(pthread_create(&get->thread, nullptr, run_get, get), 0);
     while (n_rpcs != rpcs || get_merger_n_held(merger) != held) {
         ck_assert_int_lt(clock_mono_ms(), deadline_ms);
         (void)usleep(1000);
@@ -122,7 +122,7 @@ static unsigned finish(void)
         (void)sem_post(&may_reply);
     }
     for (unsigned i = 0; i < n_gets; i++) {
-        ck_assert_int_eq(pthread_join(all_gets[i].thread, NULL), 0);
+        ck_assert_int_eq(pthread_join(all_gets[i].thread, nullptr), 0);
         ck_assert_uint_eq(all_gets[i].op.result_length, i + 1);
         n_failed += all_gets[i].rc != 0;
     }

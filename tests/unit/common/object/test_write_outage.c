@@ -28,9 +28,9 @@ static void await_end_of_outage(struct cluster *c)
 {
     int64_t until_ms = clock_mono_ms() + SOON_MS;
 
-    while (write_outage_effect(c->objio, &small42, NULL) != OUTAGE_NONE) {
+    while (write_outage_effect(c->objio, &small42, nullptr) != OUTAGE_NONE) {
         ck_assert_int_lt(clock_mono_ms(), until_ms);
-        (void)poll(NULL, 0, 10);
+        (void)poll(nullptr, 0, 10);
     }
 }
 
@@ -181,7 +181,8 @@ START_TEST(the_code_is_narrow_until_the_full_nodes_have_space)
     set_modes(c, 2, FAKE_FULL);
     ck_assert_int_eq(store_fitted(c), 2);
     for (uint64_t n = block_fake_started(c->fake, BLOCK_ROOM) + 8;
-         block_fake_started(c->fake, BLOCK_ROOM) < n; (void)poll(NULL, 0, 10)) {
+         block_fake_started(c->fake, BLOCK_ROOM) < n;
+         (void)poll(nullptr, 0, 10)) {
         ck_assert(fit(c).is_narrow);
     }
     set_modes(c, 1, FAKE_UP);
@@ -201,7 +202,7 @@ START_TEST(full_nodes_narrow_no_code_of_a_job)
     set_modes(c, 2, _i == 0 ? FAKE_FULL : FAKE_DOWN);
     set_modes(c, 1, FAKE_FULL);
     ck_assert_int_eq(store_fitted(c), -ENOSPC);
-    ck_assert(write_outage_effect(c->objio, &small42, NULL) == OUTAGE_NONE);
+    ck_assert(write_outage_effect(c->objio, &small42, nullptr) == OUTAGE_NONE);
     free_cluster(c);
 }
 END_TEST
@@ -230,7 +231,8 @@ START_TEST(nodes_that_fail_slowly_are_down_until_they_reply)
     block_fake_set_delay(c->fake, 2, 300);
     ck_assert_int_eq(store_fitted(c), 2);
     for (uint64_t n = block_fake_started(c->fake, BLOCK_ROOM) + 4;
-         block_fake_started(c->fake, BLOCK_ROOM) < n; (void)poll(NULL, 0, 10)) {
+         block_fake_started(c->fake, BLOCK_ROOM) < n;
+         (void)poll(nullptr, 0, 10)) {
         ck_assert(fit(c).is_narrow);
     }
     set_modes(c, 2, FAKE_UP);
@@ -247,7 +249,8 @@ START_TEST(a_spilled_object_does_not_wait_for_its_nodes)
     begin_object(c, 10000);
     set_modes(c, _i == 0 ? 2 : 6, _i == 0 ? FAKE_DOWN : FAKE_FULL);
     ck_assert_int_eq(put_stripe(c, 0), -ERR_TOO_WIDE);
-    ck_assert(write_outage_effect(c->objio, &small42, NULL) == OUTAGE_BLOCKS);
+    ck_assert(write_outage_effect(c->objio, &small42, nullptr) ==
+              OUTAGE_BLOCKS);
     free_cluster(c);
 }
 END_TEST

@@ -52,9 +52,9 @@ static int admit(void *context,
 
     (void)context;
     while (is_express_blocked && express_hook_is_serving()) {
-        (void)poll(NULL, 0, 10);
+        (void)poll(nullptr, 0, 10);
     }
-    if (method->request_type != NULL) {
+    if (method->request_type != nullptr) {
         was_express = express_hook_is_serving();
         calling_node = caller->role.id;
     }
@@ -100,7 +100,7 @@ static void set_up(void)
                             .admit = admit };
     (void)inet_ntop(AF_INET, &own, host, sizeof host);
     (void)snprintf(listen_address, sizeof listen_address, "%s:0", host);
-    ck_assert_int_eq(world_start(&world, listen_address, NULL), 0);
+    ck_assert_int_eq(world_start(&world, listen_address, nullptr), 0);
     (void)snprintf(listen_address, sizeof listen_address, "%s:%d", host,
                    rpc_server_port(world.server));
     become("node/2");
@@ -201,10 +201,11 @@ START_TEST(many_threads_lose_no_call)
     for (size_t i = 0; i < N(loaders); i++) {
         loaders[i] = (struct loader){ .n_calls = 150 };
         ck_assert_int_eq(
-            pthread_create(&loaders[i].thread, NULL, rpc_load, &loaders[i]), 0);
+            pthread_create(&loaders[i].thread, nullptr, rpc_load, &loaders[i]),
+            0);
     }
     for (size_t i = 0; i < N(loaders); i++) {
-        (void)pthread_join(loaders[i].thread, NULL);
+        (void)pthread_join(loaders[i].thread, nullptr);
         ck_assert_int_eq(loaders[i].bad_rc, 0);
     }
 }
@@ -272,7 +273,7 @@ START_TEST(a_server_without_express_connections_is_served)
     warm_up_as(2);
     world_stop(&world);
     express_hook_is_on = false;
-    ck_assert_int_eq(world_start(&world, listen_address, NULL), 0);
+    ck_assert_int_eq(world_start(&world, listen_address, nullptr), 0);
     rpc_sync_until_served(PATIENCE_MS);
     for (int i = 0; i < 300; i++) {
         ck_assert_int_eq(rpc_sync(ORDER_ANSWER, SOON_MS), 0);
@@ -307,7 +308,7 @@ START_TEST(a_call_has_the_grace_of_a_stopping_server)
 
     start_held(&held);
     world.stop_grace_ms = _i == 0 ? 0 : PATIENCE_MS;
-    ck_assert_int_eq(pthread_create(&thread, NULL, stop_server, NULL), 0);
+    ck_assert_int_eq(pthread_create(&thread, nullptr, stop_server, nullptr), 0);
     while (rpc_sync(ORDER_ANSWER, SOON_MS) == 0) {
     }
     if (_i == 1) {
@@ -315,7 +316,7 @@ START_TEST(a_call_has_the_grace_of_a_stopping_server)
     }
     ck_assert_int_eq(finish(&held), _i == 0 ? -EHOSTUNREACH : 0);
     world_release(&world);
-    (void)pthread_join(thread, NULL);
+    (void)pthread_join(thread, nullptr);
 }
 END_TEST
 
@@ -403,7 +404,7 @@ START_TEST(a_slow_call_is_not_repeated)
             rpc_queue_wait(queue, clock_mono_ms() + 2L * EXPRESS_STALL_MS),
             -ETIMEDOUT);
     } else {
-        (void)poll(NULL, 0, 2 * EXPRESS_STALL_MS);
+        (void)poll(nullptr, 0, 2 * EXPRESS_STALL_MS);
         ck_assert_int_eq(rpc_queue_wait(queue, 0), -ETIMEDOUT);
     }
     world_release(&world);
@@ -484,13 +485,13 @@ START_TEST(heartbeats_alone_keep_no_connection_open)
     struct express_wire *wire = lend_wire(&pool);
     int64_t ms = 0;
 
-    while (wire != NULL && ms < 30000) {
+    while (wire != nullptr && ms < 30000) {
         express_pool_put(&pool, wire, EXPRESS_SOUND, ms);
         ms += is_busy ? 10 : 1000;
         wire = express_pool_take(&pool, ms);
     }
     ck_assert_int_ge(ms, 10000);
-    ck_assert((wire != NULL) == is_busy);
+    ck_assert((wire != nullptr) == is_busy);
     express_wire_free(wire);
 }
 END_TEST
@@ -505,7 +506,7 @@ START_TEST(the_pause_after_failures_grows_until_they_cease)
         ms += i + 1 < N(pauses_s) ? 1000 : 100000;
         for (int j = 0; j < 2; j++) {
             pool.n_lent++;
-            express_pool_put(&pool, NULL, EXPRESS_STALLED, ms);
+            express_pool_put(&pool, nullptr, EXPRESS_STALLED, ms);
         }
         ms += pauses_s[i] * 1000;
         ck_assert_int_eq(pool.pause_end_ms, ms);

@@ -71,7 +71,7 @@ START_TEST(a_name_without_the_key_is_refused)
 
     guessed.key[0] ^= 1;
     expect_refusal(dial(&guessed), &ticket);
-    expect_refusal(dial(&ticket), NULL);
+    expect_refusal(dial(&ticket), nullptr);
 }
 END_TEST
 
@@ -79,7 +79,7 @@ START_TEST(a_client_refuses_its_own_proof)
 {
     int pair[2];
 
-    expect_refusal(dial(&ticket), NULL);
+    expect_refusal(dial(&ticket), nullptr);
     ck_assert_int_eq(socketpair(AF_UNIX, SOCK_STREAM, 0, pair), 0);
     ck_assert_int_eq(write(pair[1], request.proof, sizeof request.proof),
                      sizeof request.proof);
@@ -104,7 +104,7 @@ static void *intercept(void *ret_request)
     int client;
 
     if (unshare(CLONE_NEWNET) != 0) {
-        return NULL;
+        return nullptr;
     }
     impostor = express_local_listen(ticket.name.id, PORT);
     client = express_local_dial(&ticket, PORT);
@@ -121,7 +121,7 @@ START_TEST(a_relayed_proof_is_refused)
     void *result;
     int client;
 
-    ck_assert_int_eq(pthread_create(&thread, NULL, intercept, &relayed), 0);
+    ck_assert_int_eq(pthread_create(&thread, nullptr, intercept, &relayed), 0);
     ck_assert_int_eq(pthread_join(thread, &result), 0);
     ck_assert_ptr_nonnull(result);
     client = dial(&ticket);

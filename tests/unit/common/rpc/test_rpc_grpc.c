@@ -62,7 +62,7 @@ static void set_up(void)
                             .admit = admit_all };
     (void)inet_ntop(AF_INET, &own, host, sizeof host);
     (void)snprintf(address, sizeof address, "%s:0", host);
-    ck_assert_int_eq(world_start(&world, address, NULL), 0);
+    ck_assert_int_eq(world_start(&world, address, nullptr), 0);
     become("ours");
     choose_peer(rpc_server_port(world.server));
 }

@@ -75,7 +75,7 @@ long late_syscall(long number,
 
     memcpy(&next, &symbol, sizeof next);
     while (number == SYS_futex && (op & FUTEX_CLOCK_REALTIME) != 0 &&
-           until != NULL && until->tv_sec > 0 && is_clock_behind) {
+           until != nullptr && until->tv_sec > 0 && is_clock_behind) {
         long rc =
             next(number, a, FUTEX_WAIT | (op & FUTEX_PRIVATE_FLAG), c, &slice);
 
@@ -96,7 +96,7 @@ int fake_lookup(const char *name,
 
     while (strcmp(name, "localhost") == 0 &&
            (state = resolver) == RESOLVER_HANGS) {
-        (void)poll(NULL, 0, 10);
+        (void)poll(nullptr, 0, 10);
     }
     if (state == RESOLVER_FAILS) {
         return EAI_AGAIN;
@@ -124,7 +124,7 @@ static void set_up(void)
     world_stop(&world);
     (void)inet_ntop(AF_INET, &own, host, sizeof host);
     (void)snprintf(listen_address, sizeof listen_address, "%s:0", host);
-    ck_assert_int_eq(world_start(&world, listen_address, NULL), 0);
+    ck_assert_int_eq(world_start(&world, listen_address, nullptr), 0);
     ports[1] = rpc_server_port(world.server);
     (void)snprintf(listen_address, sizeof listen_address, "%s:%d", host,
                    ports[1]);
@@ -189,7 +189,7 @@ START_TEST(a_restarted_server_is_reconnected)
     for (int i = 0; i < 5; i++) {
         ck_assert_int_eq(rpc_sync(ORDER_ANSWER, SOON_MS), -EHOSTUNREACH);
     }
-    ck_assert_int_eq(world_start(&world, listen_address, NULL), 0);
+    ck_assert_int_eq(world_start(&world, listen_address, nullptr), 0);
     rpc_sync_until_served(PATIENCE_MS);
 }
 END_TEST
@@ -197,7 +197,7 @@ END_TEST
 static void *stop_server(void *context)
 {
     world_stop(context);
-    return NULL;
+    return nullptr;
 }
 
 START_TEST(a_stopping_server_notices_its_last_reply)
@@ -213,11 +213,11 @@ START_TEST(a_stopping_server_notices_its_last_reply)
     rpc_call_clear(&call);
     /* After a reply the client sends no probe, which would wake the pollers. */
     rpc_sync_until_served(PATIENCE_MS);
-    ck_assert_int_eq(pthread_create(&thread, NULL, stop_server, &world), 0);
+    ck_assert_int_eq(pthread_create(&thread, nullptr, stop_server, &world), 0);
     /* Meanwhile the pollers run out of events. */
     ck_assert_int_eq(rpc_queue_wait(queue, clock_mono_ms() + 100), -ETIMEDOUT);
     world_release(&world);
-    ck_assert_int_eq(pthread_join(thread, NULL), 0);
+    ck_assert_int_eq(pthread_join(thread, nullptr), 0);
 }
 END_TEST
 
@@ -240,11 +240,11 @@ START_TEST(new_channels_to_a_dead_server_become_rarer)
     for (int i = 0; i < 3; i++) {
         for (before_ms = last_attempt_ms(); last_attempt_ms() == before_ms;) {
             ck_assert_int_lt(clock_mono_ms(), before_ms + PATIENCE_MS);
-            (void)poll(NULL, 0, 50);
+            (void)poll(nullptr, 0, 50);
         }
     }
     ck_assert_int_ge(last_attempt_ms() - before_ms, 2000);
-    ck_assert_int_eq(world_start(&world, listen_address, NULL), 0);
+    ck_assert_int_eq(world_start(&world, listen_address, nullptr), 0);
     rpc_sync_until_served(PATIENCE_MS);
 }
 END_TEST
@@ -270,7 +270,7 @@ static int accept_handshake(int listener)
     int fd;
 
     await_input(listener);
-    fd = accept(listener, NULL, NULL);
+    fd = accept(listener, nullptr, nullptr);
     ck_assert_int_ge(fd, 0);
     await_input(fd);
     return fd;
@@ -411,7 +411,7 @@ START_TEST(known_addresses_outlast_the_resolver)
     for (int i = 0; i < 5; i++) {
         ck_assert_int_eq(rpc_sync(ORDER_ANSWER, SOON_MS), -EHOSTUNREACH);
     }
-    ck_assert_int_eq(world_start(&world, listen_address, NULL), 0);
+    ck_assert_int_eq(world_start(&world, listen_address, nullptr), 0);
     rpc_sync_until_served(PATIENCE_MS);
 }
 END_TEST

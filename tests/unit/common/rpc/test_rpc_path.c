@@ -54,14 +54,14 @@ static void handle_sync(struct rpc_request *request, void *context)
     } else if (message->cluster == ORDER_REFUSE) {
         rpc_reject(request, -EAGAIN, "busy");
     } else {
-        rpc_reply(request, &reply.base, NULL, 0, 0);
+        rpc_reply(request, &reply.base, nullptr, 0, 0);
     }
 }
 
 static void start_node(struct test_node *node)
 {
     struct rpc_bindings bindings = {
-        { { &rpc_block_sync_blocks, handle_sync, NULL } }, 1
+        { { &rpc_block_sync_blocks, handle_sync, nullptr } }, 1
     };
     struct errmsg msg;
 
@@ -79,13 +79,13 @@ static void start_node(struct test_node *node)
 
 static void stop_node(struct test_node *node)
 {
-    if (node->server != NULL) {
+    if (node->server != nullptr) {
         relay_stop(node->relay);
         rpc_server_stop(node->server, SOON_MS);
         rpc_server_free(node->server);
         relay_free(node->relay);
         rpc_client_free(node->rpc);
-        node->server = NULL;
+        node->server = nullptr;
     }
 }
 
@@ -128,7 +128,7 @@ static void setup(void)
             &(struct path_nodes){ .version = 1, .peers = peers, .n_peers = 2 }),
         0);
     peer = peers[1];
-    held = NULL;
+    held = nullptr;
 }
 
 static void teardown(void)
@@ -202,7 +202,7 @@ START_TEST(a_relay_that_stops_fails_its_calls)
     introduce(target.address);
     rpc_sync_until_served(PATIENCE_MS);
     rpc_start_sync(queue, peer, &call, ORDER_HOLD, INT64_MAX);
-    while (held == NULL) {
+    while (held == nullptr) {
         wait_briefly(begin_ms);
     }
     stop_node(&relay);
@@ -238,7 +238,7 @@ static struct wire_probe run_probe(unsigned second_port, unsigned n_samples)
     wire_probe_start(&probe, clock_mono_ms());
     while (probe.state != WIRE_DONE) {
         (void)wire_probe_step(&probe);
-        (void)poll(NULL, 0, 1);
+        (void)poll(nullptr, 0, 1);
     }
     return probe;
 }
@@ -300,9 +300,9 @@ START_TEST(a_node_of_the_directory_is_watched_and_relayed_on_demand)
     const struct path_nodes own = { .version = 2,
                                     .peers = &via,
                                     .n_peers = 1,
-                                    .others = { find_any, NULL, closed } };
+                                    .others = { find_any, nullptr, closed } };
     const struct path_nodes relays = {
-        .version = 1, .others = { find_any, NULL, target.address }
+        .version = 1, .others = { find_any, nullptr, target.address }
     };
 
     (void)snprintf(closed, sizeof closed, "%s", rpc_peer_address(peer));

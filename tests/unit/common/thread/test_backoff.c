@@ -17,7 +17,7 @@ static bool is_second_poll(void)
 
 START_TEST(pauses_double_up_to_their_limit)
 {
-    struct backoff backoff = { INT64_MAX, 10, 30, NULL };
+    struct backoff backoff = { INT64_MAX, 10, 30, nullptr };
     int64_t start_ms = clock_mono_ms();
 
     for (unsigned i = 0; i < 3; i++) {

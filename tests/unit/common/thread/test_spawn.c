@@ -12,7 +12,7 @@
 
 static int run_shell(const char *command, struct spawn spawn)
 {
-    const char *const argv[] = { "sh", "-c", command, NULL };
+    const char *const argv[] = { "sh", "-c", command, nullptr };
 
     spawn.argv = argv;
     return spawn_run(&spawn);
@@ -33,7 +33,7 @@ START_TEST(it_gets_the_descriptors_directory_and_variables)
         { open("/dev/zero", O_RDONLY | O_CLOEXEC), 3 }, { -1, 4 }
     };
     char variable[] = "WORD=given";
-    char *variables[] = { variable, NULL };
+    char *variables[] = { variable, nullptr };
 
     ck_assert_int_eq(dup2(fds[0].fd, 50), 50);
     ck_assert_int_eq(run_shell("[ fd/3 -ef /dev/zero ] && [ ! -e fd/50 ] && "
@@ -57,7 +57,7 @@ START_TEST(signals_are_reset_only_on_request)
 
     (void)sigemptyset(&blocked);
     (void)sigaddset(&blocked, SIGPIPE);
-    (void)pthread_sigmask(SIG_BLOCK, &blocked, NULL);
+    (void)pthread_sigmask(SIG_BLOCK, &blocked, nullptr);
     (void)signal(SIGPIPE, SIG_IGN);
     ck_assert_int_eq(run_shell("kill -PIPE $$", (struct spawn){ 0 }), 0);
     ck_assert_int_eq(run_shell("kill -PIPE $$", reset), W_EXITCODE(0, SIGPIPE));

@@ -74,7 +74,7 @@ static void setup(void)
 static void teardown(void)
 {
     thread_pool_free(pool);
-    thread_pool_free(NULL);
+    thread_pool_free(nullptr);
 }
 
 START_TEST(a_task_waits_for_the_earliest_of_its_times)
@@ -175,7 +175,7 @@ static void *post_many(void *context)
     for (unsigned i = 0; i < POSTS; i++) {
         pool_task_post(&tasks[i % TASKS].task);
     }
-    return NULL;
+    return nullptr;
 }
 
 START_TEST(no_task_runs_beside_itself)
@@ -187,11 +187,11 @@ START_TEST(no_task_runs_beside_itself)
         init(&tasks[i], i);
     }
     for (unsigned i = 0; i < THREADS; i++) {
-        ck_assert_int_eq(pthread_create(&threads[i], NULL, post_many, tasks),
+        ck_assert_int_eq(pthread_create(&threads[i], nullptr, post_many, tasks),
                          0);
     }
     for (unsigned i = 0; i < THREADS; i++) {
-        (void)pthread_join(threads[i], NULL);
+        (void)pthread_join(threads[i], nullptr);
     }
     for (unsigned i = 0; i < TASKS; i++) {
         wait_for(&tasks[i].entered);
@@ -254,7 +254,7 @@ static void drain(unsigned n_threads)
         (void)sem_post(&job_go);
     }
     thread_pool_free(pool);
-    pool = NULL;
+    pool = nullptr;
     job_order[n_jobs_run] = '\0';
 }
 

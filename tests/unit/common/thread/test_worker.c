@@ -160,7 +160,7 @@ static int64_t local_step(void *context)
 {
     struct probe *probe = context;
 
-    if (job_local_get(&local) == NULL) {
+    if (job_local_get(&local) == nullptr) {
         ck_assert_int_eq(job_local_set(&local, probe), 0);
     } else {
         probe->n_steps += job_local_get(&local) == probe;

@@ -113,19 +113,19 @@ static void check_list(json_t *array, size_t n, const char *const *parts)
 
     ck_assert_ptr_nonnull(text);
     ck_assert_msg(size == n, "not %zu elements: %s", n, text);
-    for (; *parts != NULL; parts++) {
+    for (; *parts != nullptr; parts++) {
         rest = strstr(rest, *parts);
-        ck_assert_msg(rest != NULL, "no '%s' in %s", *parts, text);
+        ck_assert_msg(rest != nullptr, "no '%s' in %s", *parts, text);
     }
     free(text);
 }
 
 #define CHECK_ADVICE(n, ...)                          \
     check_list(advice_list(&now.sample, &history), n, \
-               (const char *const[]){ __VA_ARGS__, NULL })
+               (const char *const[]){ __VA_ARGS__, nullptr })
 #define CHECK_EVENTS(n, ...)                   \
     check_list(json_incref(history.events), n, \
-               (const char *const[]){ __VA_ARGS__, NULL })
+               (const char *const[]){ __VA_ARGS__, nullptr })
 
 /* Sample the capacity every `step_s` for `days`, while it grows steadily. */
 static void grow(int64_t days, int64_t step_s, uint64_t bytes_per_day)
@@ -133,7 +133,7 @@ static void grow(int64_t days, int64_t step_s, uint64_t bytes_per_day)
     for (int64_t s = 0; s <= days * DAY_S; s += step_s) {
         now.sample.time_s = START_S + s;
         now.sample.available = 500 * GIB - bytes_per_day * (uint64_t)s / DAY_S;
-        history_add_sample(&history, NULL, &now.sample);
+        history_add_sample(&history, nullptr, &now.sample);
     }
 }
 
@@ -346,7 +346,7 @@ START_TEST(activity_is_summed_over_the_nodes_that_kept_running)
     history_add_sample(&history, &before.sample, &now.sample);
     check_list(json_incref(history.activity), 1,
                (const char *const[]){
-                   "[1800000002,1000.0,0.0,7.0,null,null,2.5,null]", NULL });
+                   "[1800000002,1000.0,0.0,7.0,null,null,2.5,null]", nullptr });
 }
 END_TEST
 
@@ -374,7 +374,7 @@ START_TEST(rows_stay_in_order_when_the_clock_is_set_back)
 {
     grow(1, 3600, GIB);
     now.sample.time_s = START_S + 1800;
-    history_add_sample(&history, NULL, &now.sample);
+    history_add_sample(&history, nullptr, &now.sample);
     ck_assert_uint_eq(json_array_size(history.capacity), 2);
     ck_assert_double_eq(cell(history.capacity, 1, 0), (double)START_S + 1800);
 }

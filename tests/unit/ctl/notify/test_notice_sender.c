@@ -169,7 +169,7 @@ START_TEST(the_subject_is_one_line_of_literal_text)
 {
     notify_failure("test \"$(cat)\" = \"$GABION_SUBJECT\" && "
                    "echo \"${GABION_SUBJECT#*: }\" >sent",
-                   NULL, "/ann's $HOME\r\nfiles");
+                   nullptr, "/ann's $HOME\r\nfiles");
     ck_assert_str_eq(read_text("sent"), "unreachable: /ann's $HOME??files\n");
 }
 END_TEST

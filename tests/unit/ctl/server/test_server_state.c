@@ -16,7 +16,8 @@ static struct server_disk *get_disk(size_t index, bool is_added)
 {
     struct server_disk *disk;
 
-    ck_assert_int_eq(server_disks_get(&disks, data_dir(index), &disk, NULL), 0);
+    ck_assert_int_eq(server_disks_get(&disks, data_dir(index), &disk, nullptr),
+                     0);
     disk->is_added = is_added;
     return disk;
 }
@@ -33,7 +34,7 @@ static void open_record(void)
     (void)snprintf(disks.host, sizeof disks.host, "127.0.0.1");
     disks.record = local_server_find(
         (struct local_server_query){ .cluster = disks.cluster }, &disks.arena);
-    ck_assert_int_eq(server_state_open(&disks, NULL), 0);
+    ck_assert_int_eq(server_state_open(&disks, nullptr), 0);
 }
 
 /* Node 1 moves from the operand 0 to the added disk 1, and on to 2. */

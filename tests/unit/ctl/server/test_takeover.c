@@ -74,7 +74,7 @@ static unsigned actions_seen;
 
 static void require(bool is_true, const char *rule)
 {
-    violation = is_true || violation != NULL ? violation : rule;
+    violation = is_true || violation != nullptr ? violation : rule;
 }
 
 static struct disk *other_of(struct world *world, const struct disk *disk)
@@ -178,7 +178,7 @@ static void end_admission(struct world *world, bool is_admitted)
     if (has_node) {
         memcpy(world->durable_memory, world->memory, HISTORY_SIZE);
     } else if (world->is_starting) {
-        (void)kill_server(world, NULL);
+        (void)kill_server(world, nullptr);
     }
     world->is_starting = world->is_admitting = false;
 }
@@ -301,7 +301,7 @@ static bool step(struct world *world, enum outcome outcome)
             set_presence(disk, TAKEOVER_ABSENT);
         }
     }
-    return outcome != STEP_IS_KILLED_BEFORE_SYNC || kill_server(world, NULL);
+    return outcome != STEP_IS_KILLED_BEFORE_SYNC || kill_server(world, nullptr);
 }
 
 static bool step_succeeds(struct world *world, struct disk *unused)
@@ -355,7 +355,7 @@ static bool decide(struct world *world, struct disk *disk)
 
 static bool decide_and_die(struct world *world, struct disk *disk)
 {
-    return mark(world, disk) && kill_server(world, NULL);
+    return mark(world, disk) && kill_server(world, nullptr);
 }
 
 /* The end of `gabion disk replace`: an empty disk gets the node. */
@@ -577,7 +577,7 @@ static void print_path(uint32_t index)
 
 static void report_violation(uint32_t index)
 {
-    if (violation != NULL) {
+    if (violation != nullptr) {
         print_path(index);
         ck_abort_msg("%s", violation);
     }
@@ -595,8 +595,8 @@ static uint32_t find_or_add(const struct state *state)
     }
     for (hash = mix64(hash); *(bucket = &buckets[hash % N_BUCKETS]) != 0;
          hash++) {
-        if (violation == NULL && memcmp(&states[*bucket - 1].world, bytes,
-                                        sizeof state->world) == 0) {
+        if (violation == nullptr && memcmp(&states[*bucket - 1].world, bytes,
+                                           sizeof state->world) == 0) {
             return *bucket - 1;
         }
     }
@@ -663,7 +663,7 @@ START_TEST(every_order_of_events_keeps_the_invariants)
     states = calloc(STATES_MAX, sizeof *states);
     remedies = calloc(STATES_MAX, sizeof *remedies);
     buckets = calloc(N_BUCKETS, sizeof *buckets);
-    ck_assert(states != NULL && remedies != NULL && buckets != NULL);
+    ck_assert(states != nullptr && remedies != nullptr && buckets != nullptr);
     (void)find_or_add(&(struct state){ .world.disks = { paired, paired } });
     for (uint32_t i = 0; i < n_states; i++) {
         expand(i);

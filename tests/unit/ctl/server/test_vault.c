@@ -77,7 +77,7 @@ static void check_pairs(void)
     for (size_t i = 0; i < N_DISKS; i++) {
         ck_assert(!recovers(texts[i], texts[i]));
         for (size_t j = 0; j < i; j++) {
-            ck_assert(texts[i] == NULL || texts[j] == NULL ||
+            ck_assert(texts[i] == nullptr || texts[j] == nullptr ||
                       recovers(texts[i], texts[j]));
         }
     }
@@ -94,7 +94,7 @@ START_TEST(any_two_disks_recover_and_no_replaced_one_helps)
         const char *old = texts[replaced];
 
         absent = absent != replaced ? absent : NEVER;
-        texts[replaced] = NULL;
+        texts[replaced] = nullptr;
         for (int n = rand_r(&seed) % 3; n > 0; n--) {
             (void)update(absent, (size_t)rand_r(&seed) % N_DISKS);
             check_pairs();
@@ -138,7 +138,7 @@ int main(void)
     TCase *tcase = tcase_create("all");
 
     tcase_set_timeout(tcase, 60);
-    tcase_add_checked_fixture(tcase, NULL, release);
+    tcase_add_checked_fixture(tcase, nullptr, release);
     tcase_add_loop_test(tcase, any_two_disks_recover_and_no_replaced_one_helps,
                         0, 10);
     tcase_add_test(tcase, damage_is_noticed_and_causes_a_deal);

@@ -252,7 +252,7 @@ static void fill_quickly(void)
                                        .available = SCENE_DISK_BYTES / 100 *
                                                     (uint64_t)(100 - hours) };
 
-        history_add_sample(&history, NULL, &sample);
+        history_add_sample(&history, nullptr, &sample);
     }
 }
 
@@ -294,7 +294,7 @@ static const char *produce_outage(enum condition_id id)
          scene.map->nodes[0].disk_class = DISK_CLASS_HDD; scene.map->nodes[11].disk_class = DISK_CLASS_SSD)
     CASE(CLASS_AT_RISK, "of the class ssd may fail", add_classes(); take_down(0, 2))
     default:
-        return NULL;
+        return nullptr;
     }
 }
 
@@ -319,7 +319,7 @@ static const char *produce_shortage(enum condition_id id)
          scene.map->classes[DISK_CLASS_SSD].spill = GABION__SPILL__SPILL_FULL)
     CASE(CLASS_NEARLY_FULL, "ssd has less than 10 %", add_classes(); leave_free(3, 5))
     default:
-        return NULL;
+        return nullptr;
     }
 }
 
@@ -353,7 +353,7 @@ static const char *produce_fault(enum condition_id id)
              .identity = arena_strdup(&scene_arena, "admin/ann"), .ends_s = clock_real_s() + DAY_S)))
     CASE(AUTHORITY_EXPIRING, "the certificate authority: ", first->authority_ends_s = clock_real_s() + 100 * DAY_S)
     default:
-        return NULL;
+        return nullptr;
     }
 }
 /* clang-format on */
@@ -376,7 +376,7 @@ static void release_json(void *value)
 static const char *print_metrics(void)
 {
     struct cluster_metrics metrics = { 0 };
-    char *text = NULL;
+    char *text = nullptr;
     size_t size;
     FILE *file = open_memstream(&text, &size);
 
@@ -389,7 +389,7 @@ static const char *print_metrics(void)
 
 static struct views look(void)
 {
-    json_t *status = json_loads(scene_print(SCENE_JSON), 0, NULL);
+    json_t *status = json_loads(scene_print(SCENE_JSON), 0, nullptr);
     struct sample sample = {
         .status = scene,
         .total = SCENE_DISK_BYTES,
@@ -404,7 +404,7 @@ static struct views look(void)
         sample.nodes[i].state = node_state(&scene, i);
         sample.n_up += scene.nodes[i].up;
     }
-    state = view_cluster(NULL, &sample, &history);
+    state = view_cluster(nullptr, &sample, &history);
     views.advice = json_object_get(state, "advice");
     views.notice = notice_of_sample(&sample);
     views.text = views.notice.details; /* is the text of the status */
@@ -426,7 +426,7 @@ static const json_t *find_item(const json_t *list, const char *name)
             return json_array_get(list, i);
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* The line of the metric for a condition; "" if it has none. */
@@ -437,7 +437,7 @@ static const char *find_sample(const struct views *views, const char *name)
         arena_printf(&scene_arena,
                      "\ngabion_cluster_condition{condition=\"%s\"", name));
 
-    return line != NULL
+    return line != nullptr
                ? arena_copy(&scene_arena, line + 1, strcspn(line + 1, "\n"))
                : "";
 }
@@ -470,12 +470,12 @@ START_TEST(each_condition_is_in_every_view)
     struct views views;
     const char *line;
 
-    part = part != NULL ? part : produce_shortage(id);
-    part = part != NULL ? part : produce_fault(id);
-    ck_assert_msg(part != NULL, "%s has no case", condition->name);
+    part = part != nullptr ? part : produce_shortage(id);
+    part = part != nullptr ? part : produce_fault(id);
+    ck_assert_msg(part != nullptr, "%s has no case", condition->name);
     views = look();
     item = find_item(views.advice, condition->name);
-    ck_assert_msg(item != NULL, "no %s in %.2000s", condition->name,
+    ck_assert_msg(item != nullptr, "no %s in %.2000s", condition->name,
                   views.text);
     CHECK_HAS(get(item, "problem"), part);
 
@@ -503,7 +503,7 @@ START_TEST(a_node_rules_out_only_what_it_knows)
 {
     struct views views;
 
-    scene.quotas = NULL;
+    scene.quotas = nullptr;
     views = look();
     ck_assert_str_eq(find_sample(&views, "quota_bytes"), "");
     ck_assert_str_ne(find_sample(&views, "objects_lost"), "");

@@ -11,7 +11,8 @@
 static double estimate(void)
 {
     scene_assess();
-    return durability_list(&scene, NULL, &scene_arena).weakest->estimate.nines;
+    return durability_list(&scene, nullptr, &scene_arena)
+        .weakest->estimate.nines;
 }
 
 /* The policy and its replicas, or the error. */
@@ -22,7 +23,7 @@ static const char *choose(uint32_t nines)
     int rc;
 
     scene_assess();
-    rc = nines_choose(&scene, NULL, nines, &choice, &text);
+    rc = nines_choose(&scene, nullptr, nines, &choice, &text);
     if (rc != 0) {
         ck_assert_int_eq(rc, -ERANGE);
         return arena_strdup(&scene_arena, text.text);
@@ -242,7 +243,7 @@ int main(void)
     Suite *suite = suite_create("durability");
     TCase *tcase = tcase_create("durability");
 
-    tcase_add_checked_fixture(tcase, NULL, scene_close);
+    tcase_add_checked_fixture(tcase, nullptr, scene_close);
     tcase_set_timeout(tcase, 120);
     tcase_add_test(tcase, twelve_disks_get_a_wider_code_suggested);
     tcase_add_loop_test(tcase, the_cheapest_available_policy_is_chosen, 0,

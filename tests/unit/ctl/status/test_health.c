@@ -22,14 +22,14 @@ static void check_status(enum status_health health,
                          const char *expected)
 {
     struct cluster_status status;
-    char *text = NULL;
+    char *text = nullptr;
     size_t size = 0;
     FILE *file = open_memstream(&text, &size);
 
     collect(&status);
     status_print(&status, false, file);
     ck_assert_int_eq(fclose(file), 0);
-    ck_assert_msg(strstr(text, expected) != NULL, "%s", text);
+    ck_assert_msg(strstr(text, expected) != nullptr, "%s", text);
     ck_assert_int_eq(status.health, health);
     ck_assert_int_eq(status.n_losable, n_losable);
     free(text);
@@ -41,7 +41,7 @@ static enum repair_wait_result await_repair(void)
     const struct repair_wait_options options = { .needs_redundancy = true };
     struct errmsg msg;
 
-    return repair_wait(rpc, map, &options, NULL, stderr, &msg);
+    return repair_wait(rpc, map, &options, nullptr, stderr, &msg);
 }
 
 static const struct {
@@ -70,8 +70,8 @@ START_TEST(data_survives_only_with_its_key)
     for (size_t i = 0; i < N_NODES; i++) {
         char state = key_cases[_i].nodes[i];
 
-        fakes[i].lists_key = strchr("+-", state) != NULL;
-        if (strchr("+y", state) == NULL) {
+        fakes[i].lists_key = strchr("+-", state) != nullptr;
+        if (strchr("+y", state) == nullptr) {
             fakes[i].key_error = state == '?' ? EACCES : ENOKEY;
         }
     }

@@ -188,7 +188,7 @@ int main(void)
     Suite *suite = suite_create("slot_balance");
     TCase *tcase = tcase_create("slot_balance");
 
-    tcase_add_checked_fixture(tcase, setup, NULL);
+    tcase_add_checked_fixture(tcase, setup, nullptr);
     tcase_set_timeout(tcase, 60);
     tcase_add_loop_test(tcase,
                         each_shard_gets_an_equal_share_and_few_slots_move, 0,

@@ -277,7 +277,7 @@ int main(void)
     Suite *suite = suite_create("status_groups");
     TCase *tcase = tcase_create("status_groups");
 
-    tcase_add_checked_fixture(tcase, NULL, scene_close);
+    tcase_add_checked_fixture(tcase, nullptr, scene_close);
     tcase_set_timeout(tcase, 240);
     tcase_add_test(tcase, thousands_of_healthy_nodes_fit_a_screen);
     tcase_add_test(tcase, a_failed_host_hides_no_other_problem);

@@ -63,7 +63,7 @@ static struct errmsg find(finder_fn *finder,
     struct errmsg text = { "" };
 
     finder(&findings);
-    for (const struct finding *finding = findings.first; finding != NULL;
+    for (const struct finding *finding = findings.first; finding != nullptr;
          finding = finding->next) {
         const struct errmsg before = text;
 

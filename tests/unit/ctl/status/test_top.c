@@ -13,7 +13,7 @@
 /* What a line of the text after the other says, blanks aside. */
 static void check_words(const char *text, const char *const *lines)
 {
-    for (; *lines != NULL; lines++) {
+    for (; *lines != nullptr; lines++) {
         const char *word = *lines;
 
         for (; *word != '\0'; text++) {
@@ -35,11 +35,11 @@ START_TEST(top_tells_rates)
         "4 0 B/s 0 B/s 0 0 1.50 GiB",
         "5 0 B/s 0 B/s 0 0 1.50 GiB",
         "mounts 44, leased directories 55",
-        NULL
+        nullptr
     };
     struct cluster_status before;
     struct cluster_status now;
-    char *text = NULL;
+    char *text = nullptr;
     size_t size = 0;
     FILE *file = open_memstream(&text, &size);
 
@@ -64,13 +64,13 @@ END_TEST
 
 START_TEST(top_lists_the_five_busiest_clients)
 {
-    static const char *const wanted[] = { "",  "busiest", "id", "3", "6",
-                                          "1", "7",       "5",  NULL };
+    static const char *const wanted[] = { "",  "busiest", "id", "3",    "6",
+                                          "1", "7",       "5",  nullptr };
     Gabion__ListMountsReply list;
     Gabion__MountReport reports[7];
     Gabion__MountInfo mounts[7];
     Gabion__MountInfo *pointers[7];
-    char *text = NULL;
+    char *text = nullptr;
     size_t size = 0;
     FILE *file = open_memstream(&text, &size);
 

@@ -14,7 +14,7 @@
 START_TEST(a_file_that_is_no_program_is_reported_as_such)
 {
     char path[] = "/tmp/gabion-program-XXXXXX";
-    const char *const argv[] = { path, NULL };
+    const char *const argv[] = { path, nullptr };
     struct errmsg msg = { "" };
     int fd = mkstemp(path);
     int rc;
@@ -25,7 +25,7 @@ START_TEST(a_file_that_is_no_program_is_reported_as_such)
     rc = program_run(argv, -1, &msg);
     ck_assert_int_eq(unlink(path), 0);
     ck_assert_int_eq(rc, -ENOEXEC);
-    ck_assert_msg(strstr(msg.text, "Exec format error") != NULL, "%s",
+    ck_assert_msg(strstr(msg.text, "Exec format error") != nullptr, "%s",
                   msg.text);
 }
 END_TEST

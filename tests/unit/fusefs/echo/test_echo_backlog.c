@@ -94,9 +94,9 @@ static uint64_t take(void)
 {
     const struct echo_change *change =
         echo_backlog_find_due(&backlog, &listings);
-    uint64_t ino = change != NULL ? change->ino : 0;
+    uint64_t ino = change != nullptr ? change->ino : 0;
 
-    if (change != NULL) {
+    if (change != nullptr) {
         echo_backlog_remove(&backlog, change);
     }
     return ino;
@@ -233,7 +233,7 @@ int main(void)
     TCase *tcase = tcase_create("echo_backlog");
 
     tcase_set_timeout(tcase, 60);
-    tcase_add_checked_fixture(tcase, NULL, teardown);
+    tcase_add_checked_fixture(tcase, nullptr, teardown);
     tcase_add_test(tcase, changes_wait_for_a_watcher_that_is_far_behind);
     tcase_add_test(tcase, changes_do_not_wait_for_a_watcher_that_has_stopped);
     tcase_add_test(tcase, changes_do_not_wait_where_the_watcher_has_passed);

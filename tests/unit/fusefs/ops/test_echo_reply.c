@@ -23,7 +23,7 @@ static uint64_t started;
 
 static void setup(void)
 {
-    struct fuse_args args = FUSE_ARGS_INIT(0, NULL);
+    struct fuse_args args = FUSE_ARGS_INIT(0, nullptr);
     char path[32];
 
     ck_assert_int_eq(pipe(device), 0);

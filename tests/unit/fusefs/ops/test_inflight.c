@@ -135,7 +135,7 @@ static void *serve_next(void *context)
 {
     serve(*(struct inflight_request *)context);
     has_entered = true;
-    return NULL;
+    return nullptr;
 }
 
 START_TEST(conflicting_requests_wait_for_an_abandoned_one)
@@ -146,13 +146,13 @@ START_TEST(conflicting_requests_wait_for_an_abandoned_one)
     start(NEVER_MS);
     has_entered = false;
     serve_until_abandoned(1, orders[_i].abandoned, 5);
-    ck_assert_int_eq(pthread_create(&thread, NULL, serve_next, &next), 0);
+    ck_assert_int_eq(pthread_create(&thread, nullptr, serve_next, &next), 0);
     if (orders[_i].must_wait) {
         await_full_round();
         ck_assert(!has_entered);
         inflight_remove(table, 1);
     }
-    ck_assert_int_eq(pthread_join(thread, NULL), 0);
+    ck_assert_int_eq(pthread_join(thread, nullptr), 0);
     ck_assert(has_entered);
     inflight_free(table);
 }

@@ -60,7 +60,7 @@ static void probe(void *context, uint64_t node)
     ck_assert_uint_eq(node, FILE_NODE);
     while (is_locked) {
         is_probing = true;
-        (void)poll(NULL, 0, 1);
+        (void)poll(nullptr, 0, 1);
     }
 }
 
@@ -88,7 +88,7 @@ static void read_slowly(struct request *request)
     }
     served[0] = true;
     while (stalls_writes) {
-        (void)poll(NULL, 0, 1);
+        (void)poll(nullptr, 0, 1);
     }
     ck_assert_int_eq(writebacks_add(channel.writebacks, &request->header, true),
                      0);
@@ -129,10 +129,10 @@ static void open_channel(int64_t stall_ms)
                                         .has_name = has_name,
                                         .has_ended = has_ended };
 
-    ck_assert_int_eq(sigaction(SIGUSR1, &action, NULL), 0);
+    ck_assert_int_eq(sigaction(SIGUSR1, &action, nullptr), 0);
     ck_assert_int_eq(socketpair(AF_UNIX, SOCK_SEQPACKET, 0, device), 0);
-    channel = (struct channel){ .intake = NULL };
-    ck_assert_int_eq(intake_new(NULL, &channel.intake), 0);
+    channel = (struct channel){ .intake = nullptr };
+    ck_assert_int_eq(intake_new(nullptr, &channel.intake), 0);
     config.intake = channel.intake;
     config.device = device[1];
     ck_assert_int_eq(writebacks_new(&config, &channel.writebacks), 0);
@@ -147,7 +147,8 @@ static void open_channel(int64_t stall_ms)
 static void start_workers(void)
 {
     for (int i = 0; i < N_WORKERS; i++) {
-        ck_assert_int_eq(pthread_create(&workers[i], NULL, work, NULL), 0);
+        ck_assert_int_eq(pthread_create(&workers[i], nullptr, work, nullptr),
+                         0);
     }
 }
 
@@ -156,7 +157,7 @@ static void teardown(void)
     is_ended = true;
     (void)close(device[0]);
     for (int i = 0; i < N_WORKERS; i++) {
-        (void)pthread_join(workers[i], NULL);
+        (void)pthread_join(workers[i], nullptr);
     }
     (void)close(device[1]);
     writebacks_free(channel.writebacks);
@@ -192,14 +193,14 @@ static uint64_t queue_writeback(void)
 static uint64_t await_served(uint64_t unique)
 {
     while (!served[unique]) {
-        (void)poll(NULL, 0, 1);
+        (void)poll(nullptr, 0, 1);
     }
     return unique;
 }
 
 static bool is_held_back(uint64_t unique)
 {
-    (void)poll(NULL, 0, SETTLE_MS);
+    (void)poll(nullptr, 0, SETTLE_MS);
     return !served[unique];
 }
 
@@ -251,14 +252,15 @@ START_TEST(a_call_waits_for_a_writeback_that_has_only_been_read)
 
     open_channel(INT32_MAX);
     stalls_writes = true;
-    ck_assert_int_eq(pthread_create(&slow, NULL, run_slow_reader, NULL), 0);
+    ck_assert_int_eq(pthread_create(&slow, nullptr, run_slow_reader, nullptr),
+                     0);
     writeback = queue_writeback();
     await_served(0);
     start_workers();
     call = queue_call(FUSE_SETLK, LOCK_NODE);
     ck_assert(is_held_back(call));
     stalls_writes = false;
-    (void)pthread_join(slow, NULL);
+    (void)pthread_join(slow, nullptr);
     ck_assert(is_held_back(call));
     served[writeback] = true;
     reply(writeback);
@@ -323,7 +325,7 @@ END_TEST
 static void *run_reply(void *unique)
 {
     reply(*(const uint64_t *)unique);
-    return NULL;
+    return nullptr;
 }
 
 /* A write-back ends, and the thread that closes its file has not woken yet. */
@@ -336,9 +338,10 @@ static pthread_t end_writeback_during_close(void)
     start_workers();
     writeback = queue_writeback();
     is_locked = true;
-    ck_assert_int_eq(pthread_create(&worker, NULL, run_reply, &writeback), 0);
+    ck_assert_int_eq(pthread_create(&worker, nullptr, run_reply, &writeback),
+                     0);
     while (!is_probing) {
-        (void)poll(NULL, 0, 1);
+        (void)poll(nullptr, 0, 1);
     }
     return worker;
 }
@@ -353,7 +356,7 @@ START_TEST(a_call_waits_for_a_writeback_that_a_close_holds)
     ck_assert(!channel_pause(&channel));
     held = queue_writeback();
     is_locked = false;
-    (void)pthread_join(worker, NULL);
+    (void)pthread_join(worker, nullptr);
     ck_assert(is_held_back(call));
     reply(held);
     await_served(call);
@@ -377,7 +380,7 @@ START_TEST(a_call_with_the_inode_lock_ends_the_doubt)
                        holders[_i].node));
     await_served(call);
     is_locked = false;
-    (void)pthread_join(worker, NULL);
+    (void)pthread_join(worker, nullptr);
 }
 END_TEST
 
@@ -435,7 +438,7 @@ int main(void)
     TCase *tcase = tcase_create("writebacks");
 
     tcase_set_timeout(tcase, 60);
-    tcase_add_checked_fixture(tcase, NULL, teardown);
+    tcase_add_checked_fixture(tcase, nullptr, teardown);
     tcase_add_loop_test(tcase, only_dependent_calls_wait, 0,
                         (int)(sizeof calls / sizeof *calls));
     tcase_add_test(tcase, a_call_waits_for_a_writeback_that_has_only_been_read);

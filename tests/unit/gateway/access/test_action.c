@@ -11,8 +11,8 @@ START_TEST(only_unrouted_and_preflight_requests_have_no_action)
 {
     bool has_none = _i == S3_OP_UNKNOWN || _i == S3_OP_PREFLIGHT;
 
-    ck_assert((action_of(_i, false) == NULL) == has_none);
-    ck_assert((action_of(_i, true) == NULL) == has_none);
+    ck_assert((action_of(_i, false) == nullptr) == has_none);
+    ck_assert((action_of(_i, true) == nullptr) == has_none);
 }
 END_TEST
 

@@ -71,7 +71,7 @@ static const struct bucket_policy *parse(const char *text)
 {
     char *json = arena_strdup(&arena, text);
 
-    for (char *c = json; (c = strchr(c, '\'')) != NULL;) {
+    for (char *c = json; (c = strchr(c, '\'')) != nullptr;) {
         *c = '"';
     }
     return bucket_policy_parse(&arena, json, "b", &msg);
@@ -94,9 +94,9 @@ static enum policy_effect evaluate(const char *members)
 {
     const struct bucket_policy *policy = parse_statement(members);
 
-    ck_assert_msg(policy != NULL, "%s", msg.text);
+    ck_assert_msg(policy != nullptr, "%s", msg.text);
     return bucket_policy_find(policy, &query,
-                              &(const struct policy_statement *){ NULL });
+                              &(const struct policy_statement *){ nullptr });
 }
 
 /* ----------------------------------------------------------------- parsing */
@@ -344,7 +344,7 @@ START_TEST(a_condition_that_cannot_match_is_refused_unless_it_is_stored)
 
     ck_assert_ptr_null(parse(json));
     ck_assert_msg(strncmp(msg.text, "No ", 3) == 0, "%s", msg.text);
-    for (char *c = json; (c = strchr(c, '\'')) != NULL;) {
+    for (char *c = json; (c = strchr(c, '\'')) != nullptr;) {
         *c = '"';
     }
     ck_assert_ptr_nonnull(bucket_policy_parse_stored(&arena, json, "b"));
@@ -377,7 +377,7 @@ START_TEST(a_key_is_accepted_with_the_actions_that_have_it)
                      useful_conditions[_i].action, useful_conditions[_i].key,
                      useful_conditions[_i].value);
 
-    ck_assert_msg(parse_statement(members) != NULL, "%s", msg.text);
+    ck_assert_msg(parse_statement(members) != nullptr, "%s", msg.text);
 }
 END_TEST
 

@@ -52,7 +52,7 @@ static char *policy_of(const char *statements)
     char *json = arena_printf(
         &arena, "{'Version':'2012-10-17','Statement':[%s]}", statements);
 
-    for (char *c = json; (c = strchr(c, '\'')) != NULL;) {
+    for (char *c = json; (c = strchr(c, '\'')) != nullptr;) {
         *c = '"';
     }
     return json;
@@ -65,11 +65,11 @@ static const struct {
     const char *message; /* a part of it; NULL: it is accepted */
 } statements[] = {
     { "'Action':'s3:*','Resource':['arn:aws:s3:::a','arn:aws:s3:::b/*']",
-      NULL },
-    { "'Action':'s3:*','Resource':'arn:aws:s3:::${aws:username}-*'", NULL },
+      nullptr },
+    { "'Action':'s3:*','Resource':'arn:aws:s3:::${aws:username}-*'", nullptr },
     { "'Action':'kms:*','Resource':'arn:aws:kms:r:1:key/k',"
       "'Condition':{'Null':{'kms:ViaService':'true'}}",
-      NULL },
+      nullptr },
     { "'Action':['kms:*','s3:*'],'Resource':'*',"
       "'Condition':{'Null':{'kms:ViaService':'true'}}",
       "kms:ViaService" },
@@ -79,7 +79,7 @@ static const struct {
     { "'Action':['s3:Describe*','s3:ListAccessPoints','s3:ListJobs',"
       "'s3:GetAccountPublicAccessBlock','s3-object-lambda:Get*'],"
       "'Resource':'arn:aws:s3:us-east-1:1:accesspoint/a'",
-      NULL },
+      nullptr },
     { "'Action':'s3:GetObjet','Resource':'*'", "s3:GetObjet" },
     { "'Action':'S3:GetObjet','Resource':'*'", "S3:GetObjet" },
     { "'Action':'GetObject','Resource':'*'", "GetObject" },
@@ -90,7 +90,7 @@ static const struct {
     { "'Action':'s3:*','Resource':'arn:aws:s3:::{{ bucket }}/*'", "{{ b" },
     { "'Action':'s3:*','NotResource':'arn:aws:s3:::logs-$STAGE'", "$STAGE" },
     { "'Action':'s3:*','Resource':'arn:aws:s3:::<no value>/*'", "<no" },
-    { "'Action':'s3:*','Resource':'arn:aws:s3:::My_Photos 2/{a}/$b'", NULL },
+    { "'Action':'s3:*','Resource':'arn:aws:s3:::My_Photos 2/{a}/$b'", nullptr },
     { "'Action':'s3:*'", "Resource" },
     { "'Action':'s3:*','Resource':'*','NotPrincipal':'*'", "Principal" },
 };
@@ -102,12 +102,12 @@ START_TEST(only_what_is_honoured_or_foreign_is_accepted)
     struct errmsg msg = { "" };
     const char *compact = bucket_policy_compact_identity(&arena, text, &msg);
 
-    if (statements[_i].message == NULL) {
-        ck_assert_msg(compact != NULL, "%s", msg.text);
+    if (statements[_i].message == nullptr) {
+        ck_assert_msg(compact != nullptr, "%s", msg.text);
         ck_assert_uint_eq(strlen(compact), strlen(text) - 1);
     } else {
         ck_assert_ptr_null(compact);
-        ck_assert_msg(strstr(msg.text, statements[_i].message) != NULL, "%s",
+        ck_assert_msg(strstr(msg.text, statements[_i].message) != nullptr, "%s",
                       msg.text);
     }
 }
@@ -118,7 +118,7 @@ START_TEST(a_stored_policy_may_name_any_bucket)
     const char *text = policy_of(
         "{'Effect':'Deny','Action':'*','Resource':'arn:aws:s3:::{a}/*'}");
 
-    ck_assert_ptr_nonnull(bucket_policy_parse_stored(&arena, text, NULL));
+    ck_assert_ptr_nonnull(bucket_policy_parse_stored(&arena, text, nullptr));
 }
 END_TEST
 
@@ -206,11 +206,11 @@ static void make_request(struct world *world)
         .store = &store,
         .client_address = below(2) == 0 ? "10.1.1.1" : "11.1.1.1",
         .is_secure = below(2) == 0,
-        .admin = below(8) == 0 ? "ann" : NULL,
+        .admin = below(8) == 0 ? "ann" : nullptr,
         .operation = operation,
         .bucket_name = "b",
         .key = action_of(operation, false)->scope >= ACTION_ON_KEY ? PICK(keys)
-                                                                   : NULL,
+                                                                   : nullptr,
         .params = world->params,
         .n_params = below(3),
         .bucket = &world->bucket,
@@ -255,7 +255,7 @@ static bool is_allowed(const struct world *world,
     user.policies[USER_KEY_POLICY] = of_key;
     user.policies[USER_SESSION_POLICY] = of_session;
     request.user = &user;
-    if (access_explain(&request, is_on_object ? world->object : NULL) ==
+    if (access_explain(&request, is_on_object ? world->object : nullptr) ==
         S3_OK) {
         return true;
     }
@@ -276,7 +276,7 @@ static bool allows_alone(const struct world *world, const char *policy)
     bare.object->tags = world->object->tags;
     bare.object->n_tags = world->object->n_tags;
     bare.request.bucket = &bare.bucket;
-    return is_allowed(&bare, NULL, NULL);
+    return is_allowed(&bare, nullptr, nullptr);
 }
 
 START_TEST(a_narrowed_or_temporary_key_never_gains_a_right)
@@ -295,11 +295,11 @@ START_TEST(a_narrowed_or_temporary_key_never_gains_a_right)
             bool by_user, by_key, by_session;
 
             make_request(&world);
-            by_user = is_allowed(&world, NULL, NULL);
-            by_key = is_allowed(&world, key, NULL);
+            by_user = is_allowed(&world, nullptr, nullptr);
+            by_key = is_allowed(&world, key, nullptr);
             by_session = is_allowed(&world, key, session);
             ck_assert_msg(by_key <= by_user && by_session <= by_key &&
-                              is_allowed(&world, NULL, session) <= by_user &&
+                              is_allowed(&world, nullptr, session) <= by_user &&
                               is_allowed(&world, all, all) == by_user &&
                               by_key <= allows_alone(&world, key) &&
                               by_session <= allows_alone(&world, session),
@@ -327,11 +327,11 @@ START_TEST(a_stored_policy_that_cannot_be_parsed_denies_everything)
     make_request(&world);
     world.user = (struct user){ .id = ANN, .name = "ann", .path = "" };
     world.request.operation = S3_OP_CREATE_BUCKET;
-    world.request.key = NULL;
-    ck_assert(is_allowed(&world, NULL, NULL));
-    ck_assert(!is_allowed(&world, "{", NULL));
+    world.request.key = nullptr;
+    ck_assert(is_allowed(&world, nullptr, nullptr));
+    ck_assert(!is_allowed(&world, "{", nullptr));
     world.user.policies[USER_POLICY] = "{";
-    ck_assert(!is_allowed(&world, NULL, NULL));
+    ck_assert(!is_allowed(&world, nullptr, nullptr));
 }
 END_TEST
 
@@ -341,7 +341,7 @@ int main(void)
     TCase *tcase = tcase_create("identity_policy");
 
     tcase_set_timeout(tcase, 120);
-    tcase_add_checked_fixture(tcase, NULL, tear_down);
+    tcase_add_checked_fixture(tcase, nullptr, tear_down);
     tcase_add_loop_test(tcase, only_what_is_honoured_or_foreign_is_accepted, 0,
                         (int)N_ITEMS(statements));
     tcase_add_loop_test(tcase, a_narrowed_or_temporary_key_never_gains_a_right,

@@ -44,7 +44,7 @@ START_TEST(an_anonymous_user_matches_no_name)
 {
     struct wildcard_syntax anonymous = ann;
 
-    anonymous.user = NULL;
+    anonymous.user = nullptr;
     ck_assert(!wildcard_match("a/${aws:username}*", "a/b", &anonymous));
     ck_assert(
         !wildcard_match("${aws:username}", "${aws:username}", &anonymous));

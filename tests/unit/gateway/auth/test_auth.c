@@ -413,7 +413,7 @@ static const char *form_with_policy(const char *conditions)
         conditions);
     char *base64 = arena_alloc(&arena, ENCODING_BASE64_SIZE(strlen(json)));
 
-    for (char *c = strchr(json, '\''); c != NULL; c = strchr(c, '\'')) {
+    for (char *c = strchr(json, '\''); c != nullptr; c = strchr(c, '\'')) {
         *c = '"';
     }
     encoding_to_base64(json, strlen(json), base64);
@@ -447,7 +447,7 @@ int main(void)
     Suite *suite = suite_create("auth");
     TCase *tcase = tcase_create("auth");
 
-    tcase_add_checked_fixture(tcase, NULL, tear_down);
+    tcase_add_checked_fixture(tcase, nullptr, tear_down);
     tcase_add_loop_test(tcase, example_authenticates_in_pieces_of_any_size, 0,
                         COUNT(examples));
     tcase_add_loop_test(tcase, variant_has_the_right_result, 0,

@@ -15,8 +15,8 @@ static const struct {
 } objects[] = {
     { "crc32", "FULL_OBJECT", "y/Q5Jg==" },
     { "crc32c", "FULL_OBJECT", "4waSgw==" },
-    { "crc64nvme", NULL, "rosUhgp5mIg=" },
-    { "crc32", NULL, "rBMwBw==-2" },
+    { "crc64nvme", nullptr, "rosUhgp5mIg=" },
+    { "crc32", nullptr, "rBMwBw==-2" },
     { "sha256", "COMPOSITE", "bnRBBTileCDVQlLT/6fZJGrqcf3O3X6G8kD8V7zZqxQ=-2" },
 };
 

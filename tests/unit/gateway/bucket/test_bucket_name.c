@@ -19,7 +19,7 @@ static const char *const invalid[] = {
 
 START_TEST(a_host_name_is_valid)
 {
-    ck_assert_pstr_eq(bucket_name_defect(valid[_i]), NULL);
+    ck_assert_pstr_eq(bucket_name_defect(valid[_i]), nullptr);
 }
 END_TEST
 

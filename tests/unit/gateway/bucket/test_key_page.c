@@ -154,7 +154,7 @@ void __wrap_fs_whole_list_ahead(struct client *client,
 /* The entries are overwritten, so that a later use of them shows. */
 void __wrap_fs_listing_clear(struct fs_listing *listing)
 {
-    if (listing->entries != NULL) {
+    if (listing->entries != nullptr) {
         explicit_bzero(listing->entries,
                        listing->n_entries * sizeof *listing->entries);
     }
@@ -348,10 +348,10 @@ static const char *item_of(const struct node *node,
         strstr(key, STORE_RESERVED_NAME "/") == key ||
         strcmp(key, STORE_RESERVED_NAME) == 0 ||
         strstr(key, query->prefix) != key) {
-        return NULL;
+        return nullptr;
     }
     found = strstr(key + strlen(query->prefix), query->delimiter);
-    if (query->delimiter[0] != '\0' && found != NULL) {
+    if (query->delimiter[0] != '\0' && found != nullptr) {
         return arena_printf(&arena, "%.*s%s", (int)(found - key), key,
                             query->delimiter);
     }
@@ -367,7 +367,7 @@ static void list_model(const struct page_query *query,
 
     for (uint64_t ino = ROOT + 1; ino < n_nodes; ino++) {
         items[n] = item_of(&nodes[ino], query);
-        n += items[n] != NULL && strcmp(items[n], marker) > 0;
+        n += items[n] != nullptr && strcmp(items[n], marker) > 0;
     }
     qsort(items, n, sizeof *items, compare_strings);
     ret_items->n = 0;
@@ -420,14 +420,14 @@ static void check_listing(struct key_page_query query, const char *marker)
 
         for (size_t i = 0; i < page.n_items; i++, n++) {
             ck_assert_pstr_eq(page.items[i].key,
-                              n < expected.n ? expected.items[n] : NULL);
+                              n < expected.n ? expected.items[n] : nullptr);
         }
         if (query.cost_max == KEY_PAGE_COST_MAX) {
-            ck_assert_int_eq(page.last != NULL, n < expected.n);
-            ck_assert(page.last == NULL ||
+            ck_assert_int_eq(page.last != nullptr, n < expected.n);
+            ck_assert(page.last == nullptr ||
                       page.n_items == query.page.n_items_max);
         }
-        if (page.last == NULL) {
+        if (page.last == nullptr) {
             break;
         }
         ck_assert(!query.needs_marker || utf8_is_valid(page.last));

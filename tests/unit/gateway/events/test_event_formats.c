@@ -120,7 +120,7 @@ END_TEST
 START_TEST(a_packed_message_returns_whole_or_not_at_all)
 {
     const struct object_event event = { .size = 5, .etag = "e", .file = 7 };
-    const struct message message = { _i == 0 ? &event : NULL,
+    const struct message message = { _i == 0 ? &event : nullptr,
                                      "b",
                                      "k\n",
                                      "o",
@@ -159,7 +159,7 @@ START_TEST(an_intent_has_a_path_for_every_key)
         ck_assert(found.is_put && found.version == 0 &&
                   found.ino == UINT64_MAX && found.next_ino == 3);
         ck_assert(!intent_parse(key, found_key, &found));
-        while (path != NULL) {
+        while (path != nullptr) {
             ck_assert_uint_le(strlen(strsep(&path, "/")), NAME_MAX);
         }
     }
@@ -192,7 +192,7 @@ int main(void)
     TCase *tcase = tcase_create("event_formats");
 
     tcase_set_timeout(tcase, 60);
-    tcase_add_checked_fixture(tcase, NULL, teardown);
+    tcase_add_checked_fixture(tcase, nullptr, teardown);
     tcase_add_loop_test(tcase, a_mistake_is_refused, 0, COUNT(mistakes));
     tcase_add_test(tcase, a_bucket_has_at_most_100_rules);
     tcase_add_loop_test(tcase, the_arns_of_other_servers_name_webhooks, 0,

@@ -57,7 +57,7 @@ static void search_for_copies(struct store *store)
     const struct webhooks hooks = { &hook, 1 };
     struct notifier *notifier;
 
-    OK(notifier_start(store, NULL, NULL, &hooks, &notifier));
+    OK(notifier_start(store, nullptr, nullptr, &hooks, &notifier));
     for (int64_t since_ms = 0; !has_found_rules;) {
         keep_waiting(&since_ms);
     }
@@ -107,7 +107,7 @@ int __wrap_webhook_client_new(const struct webhook *webhook,
 {
     (void)webhook;
     (void)worker;
-    *ret_client = NULL;
+    *ret_client = nullptr;
     return 0;
 }
 
@@ -134,7 +134,7 @@ static const Gabion__S3__Progress *put_rules(struct arena *arena,
     struct s3_request request = { .arena = arena };
     struct progress progress;
 
-    OK(store_new(one, path, &request.store, NULL));
+    OK(store_new(one, path, &request.store, nullptr));
     OK(bucket_create(&request, "bucket", annotation_new_bucket(arena),
                      noted("")));
     OK(bucket_load(&request, "bucket", &request.bucket));
@@ -165,7 +165,7 @@ START_TEST(the_cursor_has_the_position_of_a_slow_shard)
     has_slow_shard = true;
     config.cursor = put_rules(&arena, "/slow")->cursor;
     ck_assert(!has_slow_shard);
-    OK(fs_open_feed(two, &config, &feed, NULL));
+    OK(fs_open_feed(two, &config, &feed, nullptr));
     epoch = feed->shards[1].passed.epoch;
     feed_close(feed);
     ck_assert_uint_gt(epoch, FEED_EPOCH_LOST);

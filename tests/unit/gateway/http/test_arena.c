@@ -69,7 +69,7 @@ int main(void)
     TCase *tcase = tcase_create("arena");
 
     tcase_set_timeout(tcase, 60);
-    tcase_add_checked_fixture(tcase, NULL, teardown);
+    tcase_add_checked_fixture(tcase, nullptr, teardown);
     tcase_add_test(tcase, allocations_are_aligned_zeroed_and_disjoint);
     tcase_add_test(tcase, text_grows_to_any_size);
     tcase_add_test(tcase, cleanups_run_once_in_reverse_order);

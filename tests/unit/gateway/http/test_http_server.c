@@ -36,7 +36,7 @@ static void count_reset(int rc)
 static void echo(struct http_request *request)
 {
     struct text body = { .arena = request->arena };
-    const void *data = NULL;
+    const void *data = nullptr;
     size_t size = 0;
     int rc;
 
@@ -69,7 +69,7 @@ static void stream(struct http_request *request, uint64_t size, uint64_t n_good)
 {
     count_reset(http_respond_stream(request, 200, size, produce, &n_good));
     if (request->status == 0) {
-        http_respond(request, 500, NULL, 0);
+        http_respond(request, 500, nullptr, 0);
     }
 }
 
@@ -140,7 +140,7 @@ static void setup(void)
 static void teardown(void)
 {
     http_server_free(server);
-    server = NULL;
+    server = nullptr;
     arena_close(&arena);
 }
 
@@ -179,13 +179,13 @@ static const char *get(int fd, const char *end)
     char buffer[4096];
     ssize_t size;
 
-    while ((size = read(fd, buffer, end != NULL ? 1 : sizeof buffer)) > 0) {
+    while ((size = read(fd, buffer, end != nullptr ? 1 : sizeof buffer)) > 0) {
         text_add_bytes(&text, buffer, (size_t)size);
-        if (end != NULL && strstr(text.data, end) != NULL) {
+        if (end != nullptr && strstr(text.data, end) != nullptr) {
             return text.data;
         }
     }
-    ck_assert_msg(end == NULL, "got only '%s'", text_get(&text));
+    ck_assert_msg(end == nullptr, "got only '%s'", text_get(&text));
     ck_assert_int_eq(size, 0);
     return text_get(&text);
 }
@@ -238,7 +238,7 @@ START_TEST(only_a_handler_that_reads_sends_100_continue)
     put(fd, "hello");
     (void)expect(fd, "200", "hello");
     put(fd, "PUT /refuse HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\n" EXPECT);
-    (void)expect(fd, "403", NULL);
+    (void)expect(fd, "403", nullptr);
 }
 END_TEST
 
@@ -277,7 +277,7 @@ START_TEST(an_ambiguous_request_ends_its_connection)
         "\r\nhello",
         flawed_headers[_i]));
 
-    ck_assert_ptr_null(strstr(expect(fd, "400", NULL), "hello"));
+    ck_assert_ptr_null(strstr(expect(fd, "400", nullptr), "hello"));
 }
 END_TEST
 
@@ -319,7 +319,7 @@ START_TEST(a_stream_arrives_whole)
     ck_assert_ptr_nonnull(
         strstr(expect(fd, "200", "\r\n\r\n"), "Content-Length: 1048576\r\n"));
     (void)expect(fd, "200", "\r\n\r\n");
-    ck_assert(strcmp(get(fd, NULL), expected) == 0);
+    ck_assert(strcmp(get(fd, nullptr), expected) == 0);
 }
 END_TEST
 
@@ -330,7 +330,7 @@ START_TEST(a_failed_stream_never_looks_complete)
 
     (void)expect(fd, "500", "\r\n\r\n");
     (void)expect(fd, "200", "\r\n\r\n");
-    ck_assert_uint_lt(strlen(get(fd, NULL)), STREAM_SIZE);
+    ck_assert_uint_lt(strlen(get(fd, nullptr)), STREAM_SIZE);
 }
 END_TEST
 
@@ -338,7 +338,7 @@ START_TEST(a_slow_reply_may_end_in_an_error)
 {
     int fd = open_with("POST /slow HTTP/1.0\r\n\r\n");
 
-    ck_assert_ptr_nonnull(strstr(expect(fd, "200", NULL),
+    ck_assert_ptr_nonnull(strstr(expect(fd, "200", nullptr),
                                  "\r\n\r\n" XML_DECLARATION
                                  " <Error><Code>InvalidPart<"));
     fd = open_with("POST /slow HTTP/1.1\r\nHost: a\r\n\r\n" ECHO_HEAD
@@ -353,7 +353,7 @@ START_TEST(stalled_clients_are_cut_off)
     start(16, SHORT_MS);
     (void)open_with(ECHO_HEAD "\r\nhel");
     (void)open_with("GET /endless HTTP/1.1\r\nHost: a\r\n\r\n");
-    ck_assert_str_eq(get(open_with(""), NULL), "");
+    ck_assert_str_eq(get(open_with(""), nullptr), "");
     wait_for_resets(2);
 }
 END_TEST
@@ -390,7 +390,7 @@ START_TEST(an_idle_connection_makes_room)
     (void)expect(active, "100", "\r\n\r\n");
     stalled = open_with(ECHO_HEAD);
     (void)expect(open_with(ECHO_HEAD "\r\nthird"), "200", "third");
-    ck_assert_str_eq(get(stalled, NULL), "");
+    ck_assert_str_eq(get(stalled, nullptr), "");
     put(active, "hello");
     (void)expect(active, "200", "hello");
 }
@@ -421,9 +421,9 @@ START_TEST(draining_lets_a_request_finish)
     (void)expect(idle, "200", "first");
     (void)expect(active, "100", "\r\n\r\n");
     http_server_drain(server);
-    ck_assert_str_eq(get(idle, NULL), "");
+    ck_assert_str_eq(get(idle, nullptr), "");
     put(active, "hello");
-    ck_assert_ptr_nonnull(strstr(expect(active, "200", NULL), "hello"));
+    ck_assert_ptr_nonnull(strstr(expect(active, "200", nullptr), "hello"));
     while (http_server_count_connections(server) > 0) {
         (void)usleep(1000);
     }
@@ -436,7 +436,7 @@ START_TEST(stopping_ends_paused_handlers)
     (void)expect(open_with("GET /endless HTTP/1.1\r\nHost: a\r\n\r\n"), "200",
                  "\r\n\r\n");
     http_server_free(server);
-    server = NULL;
+    server = nullptr;
     ck_assert_int_eq(n_reset, 2);
 }
 END_TEST
@@ -451,7 +451,7 @@ START_TEST(only_a_refused_request_is_cut_while_there_is_room)
     (void)expect(admitted, "100", "\r\n\r\n");
     refused = open_with(
         "PUT /refuse HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\n\r\n");
-    ck_assert_str_eq(get(refused, NULL), "");
+    ck_assert_str_eq(get(refused, nullptr), "");
     put(admitted, "hello");
     (void)expect(admitted, "200", "hello");
 }

@@ -105,11 +105,11 @@ static const struct {
     const char *host, *target, *bucket, *key;
 } addresses[] = {
     { "127.0.0.1:9000", "/b/a+%20//%252e", "b", "a+ //%2e" },
-    { "s3.test", "/b/", "b", NULL },
+    { "s3.test", "/b/", "b", nullptr },
     { "s3.test", "http://s3.test/b//", "b", "/" },
     { "xs3.test", "/b/k", "b", "k" },
     { "My.B.S3.test:9000", "/b/k", "my.b", "b/k" },
-    { "b.s3.test", "/", "b", NULL },
+    { "b.s3.test", "/", "b", nullptr },
 };
 
 START_TEST(the_host_or_the_path_names_the_bucket)
@@ -171,7 +171,7 @@ int main(void)
     TCase *tcase = tcase_create("route");
 
     tcase_set_timeout(tcase, 60);
-    tcase_add_checked_fixture(tcase, NULL, teardown);
+    tcase_add_checked_fixture(tcase, nullptr, teardown);
     tcase_add_loop_test(tcase, a_request_selects_its_operation, 0,
                         COUNT(operations));
     tcase_add_loop_test(tcase, nothing_falls_through_to_another_operation, 0,

@@ -129,7 +129,7 @@ int main(void)
     TCase *tcase = tcase_create("text_formats");
 
     tcase_set_timeout(tcase, 60);
-    tcase_add_checked_fixture(tcase, NULL, teardown);
+    tcase_add_checked_fixture(tcase, nullptr, teardown);
     tcase_add_test(tcase, only_unreserved_characters_stay_unencoded);
     tcase_add_test(tcase, a_plus_is_a_space_only_in_a_query);
     tcase_add_loop_test(tcase, bad_escapes_are_refused, 0, COUNT(bad_escapes));

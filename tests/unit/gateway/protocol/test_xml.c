@@ -77,11 +77,11 @@ START_TEST(the_limits_are_exact)
         const char *text =
             repeat("x", XML_SIZE_MAX - strlen("<R></R>") + excess);
 
-        ck_assert_uint_eq(
-            parse_content(repeat("<a>", depth), repeat("</a>", depth)) == NULL,
-            excess);
-        ck_assert_uint_eq(parse_content(flat, "") == NULL, excess);
-        ck_assert_uint_eq(parse_content(text, "") == NULL, excess);
+        ck_assert_uint_eq(parse_content(repeat("<a>", depth),
+                                        repeat("</a>", depth)) == nullptr,
+                          excess);
+        ck_assert_uint_eq(parse_content(flat, "") == nullptr, excess);
+        ck_assert_uint_eq(parse_content(text, "") == nullptr, excess);
     }
 }
 END_TEST
@@ -93,7 +93,7 @@ START_TEST(values_are_escaped)
     xml_begin_plain(&xml, &arena, "R");
     xml_open(&xml, "A");
     xml_add(&xml, "K", "<&>\"\r\xc3\xa4\xff");
-    xml_add(&xml, "Absent", NULL);
+    xml_add(&xml, "Absent", nullptr);
     xml_add_number(&xml, "N", UINT64_MAX);
     xml_end(&xml);
     ck_assert_str_eq(text_get(&xml.text), XML_DECLARATION
@@ -108,7 +108,7 @@ int main(void)
     TCase *tcase = tcase_create("xml");
 
     tcase_set_timeout(tcase, 60);
-    tcase_add_checked_fixture(tcase, NULL, teardown);
+    tcase_add_checked_fixture(tcase, nullptr, teardown);
     tcase_add_test(tcase, a_document_becomes_a_tree);
     tcase_add_loop_test(tcase, bad_documents_are_refused, 0,
                         COUNT(bad_documents));

@@ -42,9 +42,9 @@ static bool is_locked;
 
 static struct fs_annotation copy_annotation(struct fs_annotation annotation)
 {
-    uint8_t *data = annotation.size > 0 ? malloc(annotation.size) : NULL;
+    uint8_t *data = annotation.size > 0 ? malloc(annotation.size) : nullptr;
 
-    if (data != NULL) {
+    if (data != nullptr) {
         memcpy(data, annotation.data, annotation.size);
     }
     return (struct fs_annotation){ data, annotation.size };
@@ -102,7 +102,7 @@ void fake_whole_reset(void)
         fs_info_clear(info_of(n_inodes--));
     }
     free(inodes);
-    inodes = NULL;
+    inodes = nullptr;
     n_names = 0;
     fake_whole = (struct fake_whole){ 0 };
     info_of(new_inode(S_IFDIR, &(struct fs_properties){ 0 }))->n_links = 1;
@@ -126,7 +126,7 @@ static struct name *find(struct fs_name name)
             return &names[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static void drop(struct name *name)
@@ -140,7 +140,7 @@ static void add(struct fs_name name, uint64_t ino)
     size_t i = n_names++;
 
     assert(n_names <= NAMES_MAX && strlen(name.name) <= NAME_MAX);
-    assert(strchr(name.name, '/') == NULL && strcmp(name.name, "..") != 0);
+    assert(strchr(name.name, '/') == nullptr && strcmp(name.name, "..") != 0);
     for (; i > 0 && strcmp(names[i - 1].text, name.name) > 0; i--) {
         names[i] = names[i - 1];
     }
@@ -174,19 +174,19 @@ static int vacate(struct fs_name name, struct fs_condition condition)
 {
     struct name *old = find(name);
 
-    if ((condition.kind == FS_IF_ABSENT && old != NULL) ||
+    if ((condition.kind == FS_IF_ABSENT && old != nullptr) ||
         (condition.kind == FS_IF_CONTENT &&
-         (old == NULL || old->ino != condition.ino ||
+         (old == nullptr || old->ino != condition.ino ||
           info_of(old->ino)->content_version != condition.content_version))) {
         return FS_CONDITION_FAILED;
     }
-    if (old != NULL && S_ISDIR(info_of(old->ino)->mode)) {
+    if (old != nullptr && S_ISDIR(info_of(old->ino)->mode)) {
         return -EISDIR;
     }
-    if (old != NULL && is_protected(old)) {
+    if (old != nullptr && is_protected(old)) {
         return -EPERM;
     }
-    if (old != NULL) {
+    if (old != nullptr) {
         drop(old);
     }
     return 0;
@@ -219,7 +219,7 @@ int fs_whole_lookup(struct client *client,
 {
     const struct name *found = find(name);
 
-    return fs_whole_stat(client, found != NULL ? found->ino : 0, ret_info);
+    return fs_whole_stat(client, found != nullptr ? found->ino : 0, ret_info);
 }
 
 int fs_whole_walk(struct client *client,
@@ -237,8 +237,8 @@ int fs_whole_walk(struct client *client,
         (void)snprintf(text, sizeof(text), "%.*s", (int)strcspn(path + i, "/"),
                        path + i);
         found = find((struct fs_name){ *ret_ino, text });
-        if (found == NULL || !S_ISDIR(info_of(found->ino)->mode)) {
-            return found == NULL ? -ENOENT : -ENOTDIR;
+        if (found == nullptr || !S_ISDIR(info_of(found->ino)->mode)) {
+            return found == nullptr ? -ENOENT : -ENOTDIR;
         }
         *ret_ino = found->ino;
     }
@@ -248,8 +248,8 @@ int fs_whole_walk(struct client *client,
 static bool matches(const struct name *name, const struct fs_list_query *query)
 {
     return name->parent == query->directory &&
-           (query->from == NULL || strcmp(name->text, query->from) >= 0) &&
-           (query->prefix == NULL ||
+           (query->from == nullptr || strcmp(name->text, query->from) >= 0) &&
+           (query->prefix == nullptr ||
             strncmp(name->text, query->prefix, strlen(query->prefix)) == 0);
 }
 
@@ -264,7 +264,7 @@ int fs_whole_list(struct client *client,
     fake_whole.n_reads++;
     *ret_listing = (struct fs_listing){ .entries = malloc(query->limit * size),
                                         .is_end = true };
-    assert(ret_listing->entries != NULL);
+    assert(ret_listing->entries != nullptr);
     texts = (char *)(ret_listing->entries + query->limit);
     for (size_t i = 0; i < n_names && ret_listing->is_end; i++) {
         if (!matches(&names[i], query)) {
@@ -304,7 +304,7 @@ int fs_reader_open(struct client *client,
     (void)expected;
     if (rc == 0) {
         *ret_reader = malloc(sizeof(**ret_reader));
-        assert(*ret_reader != NULL);
+        assert(*ret_reader != nullptr);
         **ret_reader = (struct fs_reader){ info, inodes[info.ino - 1].bytes };
     }
     return rc;
@@ -345,7 +345,7 @@ int fs_draft_new(struct client *client,
         return -ENOENT;
     }
     *ret_draft = calloc(1, sizeof(**ret_draft));
-    assert(*ret_draft != NULL);
+    assert(*ret_draft != nullptr);
     (*ret_draft)->policy = info_of(directory)->policy;
     return 0;
 }
@@ -411,7 +411,7 @@ int fs_draft_publish(struct fs_draft *draft,
     info_of(ino)->size = draft->size;
     info_of(ino)->policy = draft->policy;
     add(name, ino);
-    if (ret_info != NULL) {
+    if (ret_info != nullptr) {
         *ret_info = *info_of(ino);
         ret_info->annotation = (struct fs_annotation){ 0 };
     }
@@ -436,11 +436,11 @@ int fs_whole_remove(struct client *client,
     int rc = begin_change(name.parent);
 
     (void)client;
-    if (rc == 0 && condition.kind == FS_IF_ANY && find(name) == NULL) {
+    if (rc == 0 && condition.kind == FS_IF_ANY && find(name) == nullptr) {
         return -ENOENT;
     }
     rc = rc != 0 ? rc : vacate(name, condition);
-    if (rc == 0 && ret_has_siblings != NULL && has_names(name.parent)) {
+    if (rc == 0 && ret_has_siblings != nullptr && has_names(name.parent)) {
         *ret_has_siblings = true;
     }
     return rc;
@@ -488,12 +488,12 @@ int fs_whole_mkdir(struct client *client,
     int rc = begin_change(name.parent);
 
     (void)client;
-    assert(ret_info == NULL);
-    if (rc != 0 || find(name) != NULL) {
+    assert(ret_info == nullptr);
+    if (rc != 0 || find(name) != nullptr) {
         return rc != 0 ? rc : -EEXIST;
     }
     add(name, new_inode(S_IFDIR, properties));
-    info_of(n_inodes)->policy = placement != NULL ? placement->policy : 0;
+    info_of(n_inodes)->policy = placement != nullptr ? placement->policy : 0;
     return 0;
 }
 
@@ -505,10 +505,10 @@ int fs_whole_rmdir(struct client *client,
     struct name *found = find(name);
 
     (void)client;
-    if (rc != 0 || found == NULL) {
+    if (rc != 0 || found == nullptr) {
         return rc != 0 ? rc : -ENOENT;
     }
-    if (expected != NULL &&
+    if (expected != nullptr &&
         (found->ino != expected->ino ||
          info_of(found->ino)->attr_version != expected->attr_version ||
          !is_equal(info_of(found->ino)->annotation, expected->annotation))) {
@@ -555,7 +555,7 @@ int fs_whole_lock(struct client *client,
 
 void fs_whole_unlock(struct fs_mutex *mutex)
 {
-    if (mutex != NULL) {
+    if (mutex != nullptr) {
         is_locked = false;
     }
 }
@@ -675,13 +675,13 @@ int fs_whole_charge(struct client *client,
 {
     (void)client;
     (void)growth;
-    *ret_charge = NULL;
+    *ret_charge = nullptr;
     return 0;
 }
 
 void fs_whole_end_charge(struct quota_charge *charge)
 {
-    assert(charge == NULL);
+    assert(charge == nullptr);
 }
 
 int fs_whole_relink(struct client *client,

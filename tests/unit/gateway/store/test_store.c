@@ -36,7 +36,7 @@ static void setup(void)
         .arena = &arena,
         .keep_alive_ms = INT64_MAX, /* there is no client */
     };
-    ck_assert_int_eq(store_new(NULL, "/", &request.store, NULL), 0);
+    ck_assert_int_eq(store_new(nullptr, "/", &request.store, nullptr), 0);
     ck_assert_int_eq(bucket_create(&request, "b", annotation_new_bucket(&arena),
                                    (struct fs_properties){ 0 }),
                      S3_OK);
@@ -115,7 +115,7 @@ static enum s3_error delete_version(const char *key,
 
 static enum s3_error delete_key(const char *key)
 {
-    return delete_version(key, NULL, 0);
+    return delete_version(key, nullptr, 0);
 }
 
 /* The serial number in the body, or 0 if there is no such object. */
@@ -137,10 +137,10 @@ static void write_on_mount(const char *key, uint64_t serial)
     struct fs_name name = { request.bucket->info.ino, key };
     struct fs_draft *draft;
 
-    ck_assert_int_eq(fs_draft_new(NULL, name.parent, &draft), 0);
+    ck_assert_int_eq(fs_draft_new(nullptr, name.parent, &draft), 0);
     ck_assert_int_eq(fs_draft_write(draft, &serial, sizeof(serial)), 0);
     ck_assert_int_eq(fs_draft_publish(draft, name, (struct fs_condition){ 0 },
-                                      &(struct fs_properties){ 0 }, NULL),
+                                      &(struct fs_properties){ 0 }, nullptr),
                      0);
     fs_draft_free(draft);
 }
@@ -192,7 +192,7 @@ START_TEST(small_requests_cost_one_operation)
 {
     ck_assert_int_eq(put("k", 1), S3_OK);
     ck_assert_uint_eq(fake_whole.n_changes, 1);
-    ck_assert_uint_eq(get("k", NULL), 1);
+    ck_assert_uint_eq(get("k", nullptr), 1);
     ck_assert_int_eq(delete_key("k"), S3_OK);
     ck_assert_uint_eq(fake_whole.n_changes, 2);
     ck_assert_uint_eq(fake_whole.n_reads, 1);
@@ -222,7 +222,7 @@ START_TEST(pruning_never_removes_a_concurrent_put)
     ck_assert_int_eq(put("a/b/k", 1), S3_OK);
     before_change(1 + _i / 2, _i % 2 == 0 ? put_sibling : put_folder);
     ck_assert_int_eq(delete_key("a/b/k"), S3_OK);
-    ck_assert_uint_eq(get(key, NULL), 2);
+    ck_assert_uint_eq(get(key, nullptr), 2);
     ck_assert_int_eq(delete_key(key), S3_OK);
     ck_assert_uint_eq(n_directories(), 0);
 }
@@ -234,7 +234,7 @@ START_TEST(a_put_survives_the_pruning_of_its_directories)
 
     before_change(1 + _i / 2, put_and_delete_sibling);
     ck_assert_int_eq(put(key, 1), S3_OK);
-    ck_assert_uint_eq(get(key, NULL), 1);
+    ck_assert_uint_eq(get(key, nullptr), 1);
 }
 END_TEST
 
@@ -243,9 +243,10 @@ static void encrypt_directory(void)
     uint64_t ino;
 
     ck_assert_int_eq(
-        fs_whole_walk(NULL, request.bucket->info.ino, "a", 1, &ino), 0);
-    ck_assert_int_eq(
-        fs_whole_set_policy(NULL, ino, fs_whole_encrypted_policy(NULL, 0)), 0);
+        fs_whole_walk(nullptr, request.bucket->info.ino, "a", 1, &ino), 0);
+    ck_assert_int_eq(fs_whole_set_policy(nullptr, ino,
+                                         fs_whole_encrypted_policy(nullptr, 0)),
+                     0);
 }
 
 START_TEST(a_directory_that_is_encrypted_meanwhile_is_not_pruned)
@@ -269,13 +270,13 @@ START_TEST(a_condition_is_tested_when_the_put_commits)
     ck_assert_int_eq(
         put_if("a/k", 1, (struct condition){ .if_none_match = "*" }),
         S3_PRECONDITION_FAILED);
-    ck_assert_uint_eq(get("a/k", NULL), 2);
+    ck_assert_uint_eq(get("a/k", nullptr), 2);
 }
 END_TEST
 
 START_TEST(a_condition_is_tested_when_the_deletion_commits)
 {
-    struct deletion deletion = { .name = { request.bucket, "a/k", NULL } };
+    struct deletion deletion = { .name = { request.bucket, "a/k", nullptr } };
     struct object object;
 
     ck_assert_int_eq(put("a/k", 1), S3_OK);
@@ -284,7 +285,7 @@ START_TEST(a_condition_is_tested_when_the_deletion_commits)
     before_change(1, put_rival);
     delete_objects(&request, &deletion, 1);
     ck_assert_int_eq(deletion.error, S3_PRECONDITION_FAILED);
-    ck_assert_uint_eq(get("a/k", NULL), 2);
+    ck_assert_uint_eq(get("a/k", nullptr), 2);
 }
 END_TEST
 
@@ -307,15 +308,15 @@ START_TEST(keys_in_one_directory_are_deleted_together)
 
     for (size_t i = 0; i < COUNT(keys); i++) {
         ck_assert_int_eq(put(keys[i], 1), S3_OK);
-        deletions[i].name =
-            (struct object_name){ request.bucket, keys[i], NULL, FS_ANY_SPAN };
+        deletions[i].name = (struct object_name){ request.bucket, keys[i],
+                                                  nullptr, FS_ANY_SPAN };
     }
     deletions[4].error = S3_ACCESS_DENIED;
     fake_whole.n_changes = 0;
     delete_objects(&request, deletions, COUNT(keys));
     ck_assert_uint_eq(fake_whole.n_changes, 3); /* a/1..3, a/ and b/1 */
     ck_assert_uint_eq(fake_whole_count(S_IFREG), 1);
-    ck_assert_uint_eq(get("b/2", NULL), 1);
+    ck_assert_uint_eq(get("b/2", nullptr), 1);
 }
 END_TEST
 
@@ -332,13 +333,13 @@ static void list_versions(const char *key, struct versions *ret_versions)
 {
     struct history_cursor *history =
         history_open_key(&arena, request.store, request.bucket, key);
-    struct object_name name = { request.bucket, key, NULL, FS_ANY_SPAN };
+    struct object_name name = { request.bucket, key, nullptr, FS_ANY_SPAN };
     const struct history_entry *entry;
     struct object *current = ret_versions->objects;
 
     ret_versions->n = object_stat(&request, name, current) == S3_OK;
-    current = ret_versions->n > 0 ? current : NULL;
-    while (history_next(history, &entry) == 0 && entry != NULL) {
+    current = ret_versions->n > 0 ? current : nullptr;
+    while (history_next(history, &entry) == 0 && entry != nullptr) {
         if (!history_is_hidden(entry, current)) {
             ret_versions->objects[ret_versions->n++] = entry->object;
         }
@@ -397,7 +398,7 @@ static enum s3_error change_randomly(const char *key,
     }
     if (choice % 8 < 5) {
         model_add(model, serial, true);
-        return delete_version(key, NULL, serial);
+        return delete_version(key, nullptr, serial);
     }
     version_id = arena_strdup(&arena, model->objects[index].version_id);
     model_remove(model, index);
@@ -409,7 +410,7 @@ static void check_reads(const char *key, const struct versions *versions)
     const struct object *latest = versions->objects;
 
     ck_assert_uint_eq(
-        get(key, NULL),
+        get(key, nullptr),
         versions->n == 0 || latest->is_delete_marker ? 0 : latest->owner);
     for (size_t i = 0; i < versions->n; i++) {
         const struct object *object = &versions->objects[i];
@@ -482,7 +483,7 @@ START_TEST(a_file_that_a_mount_writes_meanwhile_is_kept_as_a_version)
     ck_assert_int_eq(put("k", 1), S3_OK);
     ck_assert_int_eq(put("k", 2), S3_OK);
     before_change(2, write_nine_on_mount);
-    ck_assert_int_eq(_i == 0 ? put("k", 3) : delete_version("k", NULL, 3),
+    ck_assert_int_eq(_i == 0 ? put("k", 3) : delete_version("k", nullptr, 3),
                      S3_OK);
     list_versions("k", &seen);
     ck_assert_str_eq(format_versions(&seen),
@@ -580,8 +581,8 @@ START_TEST(the_history_is_read_in_key_order_from_anywhere)
     for (size_t i = 0; i < COUNT(keys); i++) {
         keys[i] = arena_printf(&arena, "%s%s", starts[i / COUNT(ends)],
                                ends[i % COUNT(ends)]);
-        ck_assert_int_eq(delete_version(keys[i], NULL, 1), S3_OK);
-        ck_assert_int_eq(delete_version(keys[i], NULL, 2), S3_OK);
+        ck_assert_int_eq(delete_version(keys[i], nullptr, 1), S3_OK);
+        ck_assert_int_eq(delete_version(keys[i], nullptr, 2), S3_OK);
     }
     qsort(keys, COUNT(keys), sizeof(*keys), compare_keys);
     for (size_t i = 0; i < COUNT(keys); i++) {
@@ -649,7 +650,7 @@ START_TEST(a_killed_put_leaves_a_locked_version_or_none)
     before_change((unsigned)_i, kill_gateway);
     error = put_commit(&request, &locked, &object);
     fake_whole = (struct fake_whole){ 0 };
-    if (get("a/k", NULL) == 0) {
+    if (get("a/k", nullptr) == 0) {
         ck_assert(error != S3_OK && _i < 9); /* the eighth change publishes */
         return;
     }
@@ -685,7 +686,7 @@ START_TEST(a_history_that_is_removed_during_a_locked_put_is_pinned_again)
                                           request.bucket->info.ino,
                                           HISTORY_DIRECTORY, &history),
                      0);
-    ck_assert_int_eq(fs_whole_stat(NULL, history, &info), 0);
+    ck_assert_int_eq(fs_whole_stat(nullptr, history, &info), 0);
     ck_assert(info.is_retained);
     fs_info_clear(&info);
 }

@@ -46,7 +46,7 @@ static const struct {
 
 START_TEST(only_plain_relative_paths_are_keys)
 {
-    ck_assert_int_eq(key_defect(keys[_i].key) == NULL, keys[_i].is_valid);
+    ck_assert_int_eq(key_defect(keys[_i].key) == nullptr, keys[_i].is_valid);
 }
 END_TEST
 
@@ -213,7 +213,7 @@ int main(void)
     TCase *tcase = tcase_create("store_formats");
 
     tcase_set_timeout(tcase, 60);
-    tcase_add_checked_fixture(tcase, NULL, teardown);
+    tcase_add_checked_fixture(tcase, nullptr, teardown);
     tcase_add_loop_test(tcase, only_plain_relative_paths_are_keys, 0,
                         COUNT(keys));
     tcase_add_loop_test(tcase, a_list_of_etags_matches_by_whole_elements, 0,

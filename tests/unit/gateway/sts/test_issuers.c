@@ -63,7 +63,7 @@ CURLcode __wrap_curl_easy_perform(CURL *curl)
         "{\"issuer\": \"" URL "\", \"jwks_uri\": \"" URL "/keys\"}";
 
     (void)curl;
-    return published != NULL && write_body(text, 1, strlen(text), body) > 0
+    return published != nullptr && write_body(text, 1, strlen(text), body) > 0
                ? CURLE_OK
                : CURLE_COULDNT_CONNECT;
 }
@@ -104,7 +104,7 @@ static int verify_an_hour_later(struct issuers *issuers, const char *keys)
     web.issuer = url;
     published = keys;
     now_ms += HOUR_MS;
-    return issuers_verify(issuers, &web, NULL);
+    return issuers_verify(issuers, &web, nullptr);
 }
 
 START_TEST(an_idle_gateway_refuses_a_key_that_was_withdrawn_after_an_outage)
@@ -113,7 +113,7 @@ START_TEST(an_idle_gateway_refuses_a_key_that_was_withdrawn_after_an_outage)
 
     ck_assert_int_eq(issuers_new(&issuers), 0);
     ck_assert_int_eq(verify_an_hour_later(issuers, "old"), 0);
-    ck_assert_int_eq(verify_an_hour_later(issuers, NULL), 0);
+    ck_assert_int_eq(verify_an_hour_later(issuers, nullptr), 0);
     ck_assert_int_eq(verify_an_hour_later(issuers, "new"), -EKEYREJECTED);
     issuers_free(issuers);
 }

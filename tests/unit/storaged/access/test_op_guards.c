@@ -27,7 +27,7 @@ START_TEST(guards_refuse_an_unknown_op)
     Gabion__Op op = GABION__OP__INIT;
 
     ck_assert(!op_has(&op, ~0u));
-    ck_assert_int_eq(validate_op(&op, NULL), -EINVAL);
+    ck_assert_int_eq(validate_op(&op, nullptr), -EINVAL);
     expect_refused(&op);
 }
 END_TEST

@@ -86,7 +86,7 @@ static bool submit(struct throttle *throttle, uint64_t client, uint32_t ops)
 
 START_TEST(only_idle_accounts_are_freed)
 {
-    struct throttle *throttle = NULL;
+    struct throttle *throttle = nullptr;
 
     ck_assert_int_eq(throttle_new(&throttle), 0);
     for (unsigned i = 0; i < 11; i++) {

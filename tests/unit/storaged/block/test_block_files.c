@@ -36,7 +36,7 @@ static size_t count_sound(struct block_store *store)
     size_t n_sound = 0;
     size_t n;
 
-    ck_assert_int_eq(block_store_list(store, NULL, 8, blocks, &n), 0);
+    ck_assert_int_eq(block_store_list(store, nullptr, 8, blocks, &n), 0);
     for (size_t i = 0; i < n; i++) {
         n_sound += blocks[i].damage == DAMAGE_NONE;
     }
@@ -79,11 +79,11 @@ START_TEST(a_clean_restart_continues_the_instance)
     struct block_store *store = open_with_history();
     uint64_t instance = block_store_instance(store);
 
-    ck_assert_int_eq(block_store_check_files(store, NULL), 0);
+    ck_assert_int_eq(block_store_check_files(store, nullptr), 0);
     block_store_close(store);
     store = fixture_open();
     ck_assert_uint_eq(block_store_previous_instance(store), instance);
-    ck_assert_int_eq(block_store_check_files(store, NULL), 0);
+    ck_assert_int_eq(block_store_check_files(store, nullptr), 0);
     block_store_close(store);
 }
 END_TEST
@@ -117,7 +117,7 @@ START_TEST(a_loss_while_stopped_ends_the_instance)
     store = fixture_open();
     ck_assert_uint_ne(block_store_previous_instance(store), instance);
     ck_assert_uint_eq(count_sound(store), losses[_i].n_left);
-    ck_assert_int_eq(block_store_check_files(store, NULL), 0);
+    ck_assert_int_eq(block_store_check_files(store, nullptr), 0);
     put(store, 1);
     put(store, 2);
     ck_assert_uint_eq(count_sound(store), 2);
@@ -130,7 +130,7 @@ START_TEST(a_loss_while_running_fails_the_store)
     struct block_store *store = open_with_history();
 
     shell(losses[_i].command);
-    ck_assert_int_eq(block_store_check_files(store, NULL), -ESTALE);
+    ck_assert_int_eq(block_store_check_files(store, nullptr), -ESTALE);
     ck_assert_int_eq(block_store_sync(store), -EIO);
     block_store_close(store);
 }
@@ -143,7 +143,7 @@ START_TEST(a_put_does_not_hide_a_loss)
 
     shell(losses[_i].command);
     ck_assert_int_eq(fixture_put(store, &key, 0, LENGTH), -EIO);
-    ck_assert_int_eq(block_store_check_files(store, NULL), -ESTALE);
+    ck_assert_int_eq(block_store_check_files(store, nullptr), -ESTALE);
     block_store_close(store);
     store = fixture_open();
     ck_assert_uint_eq(count_sound(store), losses[_i].n_left);
@@ -171,8 +171,8 @@ static ssize_t hooked_read(struct disk *disk,
     ssize_t n = disk_system()->read(disk, fd, iov, n_iov, offset, flags);
     void (*hook)(void) = hooked.hook;
 
-    if (hook != NULL) {
-        hooked.hook = NULL;
+    if (hook != nullptr) {
+        hooked.hook = nullptr;
         hook();
         hooked.hook = hook;
     }
@@ -183,7 +183,7 @@ static void open_hooked(void)
 {
     hooked.disk = *disk_system();
     hooked.disk.read = hooked_read;
-    hooked.hook = NULL;
+    hooked.hook = nullptr;
     hooked.n_calls = 0;
     fixture_options.disk = &hooked.disk;
     hooked.store = fixture_open();
@@ -212,8 +212,8 @@ START_TEST(a_block_that_is_being_deleted_is_not_damaged)
     for (uint64_t serial = 1; serial <= 4; serial++) {
         put(hooked.store, serial);
     }
-    ck_assert_int_eq(block_store_list(hooked.store, NULL, 1, &first_block, &n),
-                     0);
+    ck_assert_int_eq(
+        block_store_list(hooked.store, nullptr, 1, &first_block, &n), 0);
     ck_assert_ptr_nonnull(row);
     row->place = first_block.place;
     ck_assert_int_eq(segment_set_use(&hooked.store->set, 1, &segment), 0);
@@ -249,7 +249,7 @@ START_TEST(a_read_that_a_deletion_overtakes_returns_no_zeros)
     hooked.hook = delete_first_object;
     ck_assert_int_eq(
         block_store_get(hooked.store, &key, 8192, 100, false, &piece), -ENOENT);
-    hooked.hook = NULL;
+    hooked.hook = nullptr;
     block_store_close(hooked.store);
 }
 END_TEST

@@ -64,7 +64,7 @@ START_TEST(a_block_whose_replacement_is_damaged_counts_as_damaged)
     (void)close(fd);
 
     store = fixture_open();
-    ck_assert_int_eq(block_store_list(store, NULL, 1, &block, &n), 0);
+    ck_assert_int_eq(block_store_list(store, nullptr, 1, &block, &n), 0);
     ck_assert_uint_eq(n, 1);
     ck_assert_int_eq(block.damage, DAMAGE_FOUND);
     block_store_close(store);

@@ -130,7 +130,7 @@ START_TEST(a_crash_loses_no_block_of_an_open_run)
     struct block_store *store;
 
     fixture_options.segment_size = _i % 2 == 0 ? 0 : 12u << 20;
-    (void)fixture_run_and_kill(put_below_the_end, NULL, 0);
+    (void)fixture_run_and_kill(put_below_the_end, nullptr, 0);
     if (_i >= 2) {
         fixture_lose_index();
     }
@@ -167,7 +167,7 @@ START_TEST(a_crash_revives_no_block_above_an_open_run)
     struct block_store *store;
 
     fixture_options.segment_size = 12u << 20;
-    (void)fixture_run_and_kill(delete_without_erasing, NULL, 0);
+    (void)fixture_run_and_kill(delete_without_erasing, nullptr, 0);
     store = fixture_open();
     check_object(store, 2, 6, -ENOENT);
     block_store_close(store);
@@ -198,7 +198,7 @@ START_TEST(direct_and_buffered_puts_share_a_segment)
     struct block_store *store;
 
     fixture_options.segment_size = 12u << 20;
-    (void)fixture_run_and_kill(put_both_ways, NULL, 0);
+    (void)fixture_run_and_kill(put_both_ways, nullptr, 0);
     if (_i == 1) {
         fixture_lose_index();
     }

@@ -86,7 +86,7 @@ static unsigned list_length(struct block_store *store, bool is_changing)
     (void)pthread_mutex_lock(&store->set.lock);
     segment = is_changing ? TAILQ_FIRST(&store->set.changing)
                           : TAILQ_FIRST(&store->reclaim.to_compact);
-    for (; segment != NULL; n++) {
+    for (; segment != nullptr; n++) {
         segment = is_changing ? TAILQ_NEXT(segment, changing_link)
                               : TAILQ_NEXT(segment, reclaim_link);
     }
@@ -212,7 +212,7 @@ START_TEST(a_damaged_page_is_found_when_it_is_read)
         after = rc == 0 && n > 0 ? blocks[n - 1].place : 0;
     }
     ck_assert_int_eq(rc, -EIO);
-    ck_assert_int_eq(block_store_check_files(store, NULL), -EBADMSG);
+    ck_assert_int_eq(block_store_check_files(store, nullptr), -EBADMSG);
     block_store_close(store);
 }
 END_TEST

@@ -321,7 +321,7 @@ static TCase *add_filesystem(Suite *suite, const char *name, SFun mount)
     TCase *tcase = tcase_create(name);
 
     tcase_add_unchecked_fixture(tcase, mount, unmount_disk);
-    tcase_add_checked_fixture(tcase, setup, NULL);
+    tcase_add_checked_fixture(tcase, setup, nullptr);
     tcase_set_timeout(tcase, 120);
     suite_add_tcase(suite, tcase);
     return tcase;

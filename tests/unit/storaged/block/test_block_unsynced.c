@@ -52,7 +52,7 @@ static int fill_segments(size_t n)
 static void *sync_store(void *ret_rc)
 {
     *(int *)ret_rc = block_store_sync(store);
-    return NULL;
+    return nullptr;
 }
 
 static void *reserve_segment(void *ret_rc)
@@ -60,8 +60,8 @@ static void *reserve_segment(void *ret_rc)
     static struct reservation reservation;
 
     *(int *)ret_rc = segment_set_reserve(
-        &store->set, NULL, 0, store->set.size_max, false, &reservation);
-    return NULL;
+        &store->set, nullptr, 0, store->set.size_max, false, &reservation);
+    return nullptr;
 }
 
 START_TEST(a_sync_is_due_before_puts_must_wait_for_it)
@@ -97,12 +97,12 @@ START_TEST(a_sync_that_has_not_ended_allows_no_further_segment)
 
     ck_assert_int_eq(fill_segments(RECENT_SEGMENTS), 0);
     fault_disk_hold_syncs(&fault);
-    ck_assert_int_eq(pthread_create(&syncer, NULL, sync_store, &sync_rc), 0);
+    ck_assert_int_eq(pthread_create(&syncer, nullptr, sync_store, &sync_rc), 0);
     fault_disk_await_held(&fault);
     (void)reserve_segment(&rc);
     ck_assert_int_eq(rc, -ERESTART);
     fault_disk_release(&fault);
-    ck_assert_int_eq(pthread_join(syncer, NULL), 0);
+    ck_assert_int_eq(pthread_join(syncer, nullptr), 0);
     ck_assert_int_eq(sync_rc, 0);
     ck_assert_int_eq(fill_segments(RECENT_SEGMENTS + 1), 0);
 }
@@ -116,15 +116,16 @@ START_TEST(a_write_that_has_not_ended_allows_no_further_segment)
     int rc = 1;
 
     ck_assert_int_eq(
-        segment_set_reserve(&store->set, NULL, 0, LENGTH, false, &stalled), 0);
+        segment_set_reserve(&store->set, nullptr, 0, LENGTH, false, &stalled),
+        0);
     ck_assert_int_eq(fill_segments(RECENT_SEGMENTS), 0);
     ck_assert_int_eq(block_store_sync(store), 0);
-    ck_assert_int_eq(pthread_create(&writer, NULL, reserve_segment, &rc), 0);
+    ck_assert_int_eq(pthread_create(&writer, nullptr, reserve_segment, &rc), 0);
     ck_assert_int_eq(clock_gettime(CLOCK_REALTIME, &until), 0);
     until.tv_sec++;
-    ck_assert_int_eq(pthread_timedjoin_np(writer, NULL, &until), ETIMEDOUT);
+    ck_assert_int_eq(pthread_timedjoin_np(writer, nullptr, &until), ETIMEDOUT);
     (void)segment_set_complete(&store->set, &stalled, false);
-    ck_assert_int_eq(pthread_join(writer, NULL), 0);
+    ck_assert_int_eq(pthread_join(writer, nullptr), 0);
     ck_assert_int_eq(rc, -ERESTART);
 }
 END_TEST

@@ -170,7 +170,7 @@ static int open_victim(struct errmsg *msg)
                                   .data = node_world_path(&world, "node%u",
                                                           VICTIM, 0),
                                   .map = world.map };
-    struct node *node = NULL;
+    struct node *node = nullptr;
     int rc = node_new(&config, &node, msg);
 
     node_free(node);
@@ -217,7 +217,7 @@ START_TEST(a_directory_of_unknown_origin_is_refused)
     shell(unidentified[_i]);
     shell("echo damaged > superblock");
     ck_assert_int_eq(open_victim(&msg), -EBADMSG);
-    ck_assert_msg(strstr(msg.text, "empty the directory") != NULL, "%s",
+    ck_assert_msg(strstr(msg.text, "empty the directory") != nullptr, "%s",
                   msg.text);
     shell("grep -qx damaged superblock");
 }
@@ -243,7 +243,7 @@ START_TEST(missing_permission_is_neither_damage_nor_a_failed_disk)
     struct node_config config = { .id = VICTIM, .map = world.map };
     uint64_t incarnation = get_incarnation();
     struct errmsg msg = { "" };
-    struct node *node = NULL;
+    struct node *node = nullptr;
     char text[128];
     char data[96];
 
@@ -253,11 +253,11 @@ START_TEST(missing_permission_is_neither_damage_nor_a_failed_disk)
     ck_assert_int_eq(chmod(text, 0), 0);
     ck_assert_int_eq(node_check(world.nodes[VICTIM], &msg),
                      DATA_FAULT_PERMISSION);
-    ck_assert_msg(strstr(msg.text, text) != NULL, "%s", msg.text);
+    ck_assert_msg(strstr(msg.text, text) != nullptr, "%s", msg.text);
     node_world_stop(&world, VICTIM);
 
     ck_assert_int_eq(node_new(&config, &node, &msg), -EACCES);
-    ck_assert_msg(strstr(msg.text, text) != NULL, "%s", msg.text);
+    ck_assert_msg(strstr(msg.text, text) != nullptr, "%s", msg.text);
 
     ck_assert_int_eq(chmod(text, 0700), 0);
     node_world_start(&world, VICTIM);

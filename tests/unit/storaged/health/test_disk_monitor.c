@@ -82,7 +82,7 @@ static enum data_fault hang(void *context, struct errmsg *msg)
 
 START_TEST(a_hanging_check_is_a_fault_after_the_timeout)
 {
-    const struct disk_monitor_config config = { hang, NULL, 3000 };
+    const struct disk_monitor_config config = { hang, nullptr, 3000 };
     struct disk_monitor *monitor;
     struct errmsg msg = { "" };
 

@@ -35,7 +35,7 @@ static struct cluster_map *load(const char *text)
 {
     char path[] = "/tmp/gabion-test-admin-XXXXXX";
     FILE *file = fdopen(mkstemp(path), "w");
-    struct cluster_map *loaded = NULL;
+    struct cluster_map *loaded = nullptr;
     int rc;
 
     ck_assert_ptr_nonnull(file);
@@ -65,13 +65,13 @@ static void setup(void)
 
 static void teardown(void)
 {
-    gabion__cluster_map__free_unpacked(map, NULL);
+    gabion__cluster_map__free_unpacked(map, nullptr);
 }
 
 /* The caller releases the map. */
 static struct cluster_map *decode(void)
 {
-    struct cluster_map *decoded = NULL;
+    struct cluster_map *decoded = nullptr;
 
     ck_assert_msg(cluster_map_decode(map, &decoded, &msg) == 0, "%s", msg.text);
     return decoded;
@@ -252,8 +252,8 @@ static const struct {
     const char *conf;
     const char *warning; /* a part of the only one; NULL: none */
 } edits[] = {
-    { CONF NODES, NULL },
-    { CONF "dead_after=60min\n" NODES, NULL },
+    { CONF NODES, nullptr },
+    { CONF "dead_after=60min\n" NODES, nullptr },
     { CONF "dead_after=2h\n" NODES,
       "uses 1h: run gabion config set dead_after 2h" },
     { HEAD "policy=ec:3+2\n" NODES, "gabion config set policy ec:3+2" },
@@ -285,8 +285,8 @@ START_TEST(an_edit_without_effect_gets_a_warning)
     ck_assert_int_eq(set("dead_after", "1h"), 0);
     current = decode();
     conf_watch_compare(conf, first, current, collect, &warning);
-    ck_assert_msg(edits[_i].warning != NULL
-                      ? strstr(warning.text, edits[_i].warning) != NULL
+    ck_assert_msg(edits[_i].warning != nullptr
+                      ? strstr(warning.text, edits[_i].warning) != nullptr
                       : warning.text[0] == '\0',
                   "'%s'", warning.text);
     cluster_map_unref(conf);
@@ -314,7 +314,7 @@ static size_t reload(void)
     struct cluster_map *decoded = decode();
     size_t n_pending = cluster_slots_count_pending(decoded);
 
-    gabion__cluster_map__free_unpacked(map, NULL);
+    gabion__cluster_map__free_unpacked(map, nullptr);
     map = cluster_map_encode(decoded);
     cluster_map_unref(decoded);
     return n_pending;

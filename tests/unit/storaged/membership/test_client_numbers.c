@@ -31,7 +31,7 @@ static void set_up(void)
 
 static void tear_down(void)
 {
-    gabion__cluster_map__free_unpacked(message, NULL);
+    gabion__cluster_map__free_unpacked(message, nullptr);
     cluster_map_unref(map);
     remove_hosts();
 }
@@ -43,7 +43,7 @@ static void commit(void)
 
     cluster_map_unref(map);
     ck_assert_msg(cluster_map_decode(message, &map, &msg) == 0, "%s", msg.text);
-    gabion__cluster_map__free_unpacked(message, NULL);
+    gabion__cluster_map__free_unpacked(message, nullptr);
     message = cluster_map_encode(map);
 }
 
@@ -57,10 +57,10 @@ static uint32_t change(uint64_t id, bool removes, Gabion__Confines *confines)
     (void)snprintf(name, sizeof name, "c%" PRIu64, id);
     request.name = name;
     request.id =
-        removes ? 0 : id | (confines != NULL ? CLUSTER_CONFINED_BITS : 0);
+        removes ? 0 : id | (confines != nullptr ? CLUSTER_CONFINED_BITS : 0);
     request.confines = confines;
     ck_assert_int_eq(
-        client_change_apply(message, &request, NULL, &number, NULL), 0);
+        client_change_apply(message, &request, nullptr, &number, nullptr), 0);
     return number;
 }
 
@@ -83,7 +83,7 @@ static uint32_t add(uint32_t above, uint32_t shared)
 
 static void forget(uint64_t id)
 {
-    (void)change(id, true, NULL);
+    (void)change(id, true, nullptr);
     ck_assert_int_eq(client_numbers_free(message, &unused), 0);
 }
 
@@ -107,7 +107,7 @@ START_TEST(a_reused_number_may_be_below_a_higher_one)
     ck_assert_uint_eq(cluster_reuse_generation(map, 1), 1);
     ck_assert_uint_eq(cluster_reuse_generation(map, MAP_CLIENTS_MAX), 0);
     message->client[0]->confines->above = 1; /* a cycle */
-    ck_assert_int_eq(validate_cluster_map(message, NULL), -EINVAL);
+    ck_assert_int_eq(validate_cluster_map(message, nullptr), -EINVAL);
 }
 END_TEST
 
@@ -116,7 +116,7 @@ START_TEST(entries_stay_while_others_refer_to_them)
     (void)add(add(add(0, 0), 0), 0);
     (void)add(0, add(0, 0));
     for (uint64_t id = 1; id <= 4; id++) {
-        (void)change(id, true, NULL);
+        (void)change(id, true, nullptr);
     }
     realm_set_remove(&unused, 3);
     ck_assert_int_eq(client_numbers_free(message, &unused), -EALREADY);
@@ -135,7 +135,7 @@ START_TEST(a_freed_realm_is_not_mirrored)
     request.realm = add(0, 0);
     request.is_mirrored = request.is_draining = true;
     ck_assert_int_eq(
-        client_change_apply(message, &request, NULL, &number, NULL), 0);
+        client_change_apply(message, &request, nullptr, &number, nullptr), 0);
     forget(1);
     ck_assert_uint_eq(message->n_mirrored + message->n_draining, 0);
 }
@@ -143,8 +143,8 @@ END_TEST
 
 START_TEST(a_removed_client_stays_refused)
 {
-    (void)change(++last_id, false, NULL);
-    (void)change(++last_id, false, NULL);
+    (void)change(++last_id, false, nullptr);
+    (void)change(++last_id, false, nullptr);
     forget(1);
     commit();
     ck_assert(cluster_reuse_is_removed(map, 1));
@@ -167,7 +167,7 @@ START_TEST(an_older_map_takes_no_new_client_for_a_removed_one)
         ck_assert(!cluster_reuse_is_removed(map, ids[i]));
         ck_assert(
             !cluster_reuse_is_removed(map, ids[i] | CLUSTER_CONFINED_BITS));
-        (void)change(ids[i], false, NULL);
+        (void)change(ids[i], false, nullptr);
         forget(ids[i]);
         if (i % 256 == 255) {
             commit();
@@ -201,7 +201,7 @@ START_TEST(a_restored_volume_has_neither_its_old_nor_a_later_client)
     (void)add(0, 1);
     ck_assert_uint_eq(add(1, 0), 3);
     ck_assert_int_eq(client_numbers_restore(message, backup), 0);
-    gabion__cluster_map__free_unpacked(backup, NULL);
+    gabion__cluster_map__free_unpacked(backup, nullptr);
     commit();
     ck_assert_uint_eq(map->n_clients, 2);
     ck_assert_uint_eq(map->clients[0].id, CLUSTER_CONFINED_BITS | 1);

@@ -34,7 +34,7 @@ static void make_map(unsigned n_nodes)
 {
     char path[] = "/tmp/gabion-test-map-classes-XXXXXX";
     FILE *file = fdopen(mkstemp(path), "w");
-    struct cluster_map *loaded = NULL;
+    struct cluster_map *loaded = nullptr;
 
     ck_assert_ptr_nonnull(file);
     (void)fputs("[cluster]\nid=0123456789abcdef\n", file);
@@ -64,7 +64,7 @@ static void make_map(unsigned n_nodes)
 static void teardown(void)
 {
     ck_assert_msg(validate_cluster_map(map, &msg) == 0, "%s", msg.text);
-    gabion__cluster_map__free_unpacked(map, NULL);
+    gabion__cluster_map__free_unpacked(map, nullptr);
 }
 
 static int admit(const char *text)
@@ -258,7 +258,7 @@ static void check_and_free(Gabion__ClusterMap *copy)
     ck_assert_uint_eq(copy->version, map->version);
     ck_assert_uint_eq(gabion__cluster_map__get_packed_size(copy),
                       gabion__cluster_map__get_packed_size(map));
-    gabion__cluster_map__free_unpacked(copy, NULL);
+    gabion__cluster_map__free_unpacked(copy, nullptr);
 }
 
 static void pass_through_delta(const struct cluster_map *first)
@@ -271,7 +271,7 @@ static void pass_through_delta(const struct cluster_map *first)
     ck_assert_int_eq(map_delta_apply(old, delta, &copy), 0);
     check_and_free(copy);
     free(delta.data);
-    gabion__cluster_map__free_unpacked(old, NULL);
+    gabion__cluster_map__free_unpacked(old, nullptr);
 }
 
 static void pass_through_file(const char *dir)
@@ -339,7 +339,7 @@ int main(void)
     TCase *tcase = tcase_create("map_classes");
 
     tcase_set_timeout(tcase, 120);
-    tcase_add_checked_fixture(tcase, NULL, teardown);
+    tcase_add_checked_fixture(tcase, nullptr, teardown);
     tcase_add_test(tcase, naming_classes_moves_metadata_but_no_other_data);
     tcase_add_test(tcase, a_class_needs_its_nodes_and_failure_domains);
     tcase_add_test(tcase, only_slower_disks_stand_in_for_a_dead_one);

@@ -58,7 +58,8 @@ static int apply(const struct change *change)
     static const struct realm_set resting;
     uint32_t number;
 
-    return client_change_apply(map, &change->request, &resting, &number, NULL);
+    return client_change_apply(map, &change->request, &resting, &number,
+                               nullptr);
 }
 
 static void set_up(void)
@@ -71,14 +72,14 @@ static void set_up(void)
         struct change change;
 
         make_change(i, &change);
-        change.request.s3 = NULL;
+        change.request.s3 = nullptr;
         ck_assert_int_eq(apply(&change), 0);
     }
 }
 
 static void tear_down(void)
 {
-    gabion__cluster_map__free_unpacked(map, NULL);
+    gabion__cluster_map__free_unpacked(map, nullptr);
 }
 
 START_TEST(an_identity_changes_only_from_its_revision)
@@ -91,7 +92,7 @@ START_TEST(an_identity_changes_only_from_its_revision)
     change.s3.previous_key = change.ids[0];
     change.identity.revision = 2;
     ck_assert_int_eq(apply(&change), -EBUSY);
-    change.user.identity = NULL; /* as release 0.5.0 sends it */
+    change.user.identity = nullptr; /* as release 0.5.0 sends it */
     ck_assert_int_eq(apply(&change), -EBUSY);
     change.s3.previous_revision = 1;
     ck_assert_int_eq(apply(&change), 0);
@@ -162,18 +163,18 @@ START_TEST(the_latest_removed_copies_are_remembered_until_they_return)
     client.name = name;
     client.s3 = &change.user;
     (void)snprintf(name, sizeof name, "local");
-    ck_assert_int_eq(cluster_s3_track_copy(map, &client, NULL), 0);
+    ck_assert_int_eq(cluster_s3_track_copy(map, &client, nullptr), 0);
     ck_assert_ptr_null(map->removed_copies);
     change.identity.source = 7;
     for (unsigned i = 0; i <= CLUSTER_S3_REMOVED_MAX; i++) {
         (void)snprintf(name, sizeof name, "u%u", i);
         change.identity.source_id = i;
-        ck_assert_int_eq(cluster_s3_track_copy(map, &client, NULL), 0);
+        ck_assert_int_eq(cluster_s3_track_copy(map, &client, nullptr), 0);
     }
     ck_assert_uint_eq(map->removed_copies->n_copy, CLUSTER_S3_REMOVED_MAX);
     ck_assert_uint_eq(map->removed_copies->copy[0]->source_id, 1);
     (void)snprintf(name, sizeof name, "u1");
-    client.s3 = NULL;
+    client.s3 = nullptr;
     ck_assert_int_eq(cluster_s3_track_copy(map, &client, &change.user), 0);
     ck_assert_uint_eq(map->removed_copies->n_copy, CLUSTER_S3_REMOVED_MAX - 1);
     ck_assert_str_eq(map->removed_copies->copy[0]->name, "u2");
@@ -220,7 +221,7 @@ START_TEST(a_full_list_takes_own_revocations_but_no_foreign_ones)
     ck_assert_ptr_nonnull(cluster_revoked_find_key(map->removed_copies, first));
     make_change(1, &change);
     ck_assert_int_eq(apply(&change), 0);
-    change.request.s3 = NULL;
+    change.request.s3 = nullptr;
     change.request.id = 0;
     ck_assert_int_eq(apply(&change), 0);
     ck_assert_uint_eq(map->removed_copies->n_key, CLUSTER_REVOKED_MAX);

@@ -159,7 +159,7 @@ int main(void)
     TCase *tcase = tcase_create("slot_relief");
 
     tcase_set_timeout(tcase, 60);
-    tcase_add_checked_fixture(tcase, set_up, NULL);
+    tcase_add_checked_fixture(tcase, set_up, nullptr);
     tcase_add_test(tcase, small_or_even_loads_move_nothing);
     tcase_add_test(tcase, a_large_shard_and_a_busy_one_are_divided);
     tcase_add_test(tcase, a_slot_that_is_the_whole_problem_stays);

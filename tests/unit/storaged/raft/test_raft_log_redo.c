@@ -65,7 +65,7 @@ static void open_log(void)
 static void close_log(void)
 {
     raft_log_close(raft_log);
-    raft_log = NULL;
+    raft_log = nullptr;
 }
 
 /* A log is closed within a turn as by a crash: the database is not committed.
@@ -99,7 +99,7 @@ static void setup(void)
     (void)snprintf(redo_path, sizeof redo_path, "%s" REDO_LOG_SUFFIX, path);
     (void)snprintf(seal_path, sizeof seal_path, "%s" REDO_LOG_SEAL_SUFFIX,
                    path);
-    ck_assert_int_eq(raft_log_create(path, CLUSTER, NULL), 0);
+    ck_assert_int_eq(raft_log_create(path, CLUSTER, nullptr), 0);
     open_log();
     add_groups();
 }
@@ -150,7 +150,7 @@ static uint64_t check_group(uint32_t group)
     struct raft_saved saved = { 0 };
     uint64_t n;
 
-    ck_assert_int_eq(raft_log_load(raft_log, group, &saved, NULL), 0);
+    ck_assert_int_eq(raft_log_load(raft_log, group, &saved, nullptr), 0);
     n = saved.n_entries;
     for (size_t i = 1; i < n; i++) {
         const struct buf *data = saved.entries[i].data;
@@ -258,8 +258,8 @@ START_TEST(the_format_rises_only_when_it_is_allowed)
     ck_assert_int_eq(stored_format(), LOG_FORMAT_REDO);
     close_log();
     meta_create_remove(path);
-    ck_assert_int_eq(raft_log_create(path, CLUSTER, NULL), 0);
-    ck_assert_int_eq(raft_log_open(path, CLUSTER, &raft_log, NULL), 0);
+    ck_assert_int_eq(raft_log_create(path, CLUSTER, nullptr), 0);
+    ck_assert_int_eq(raft_log_open(path, CLUSTER, &raft_log, nullptr), 0);
     add_groups();
     run_turns(3);
     ck_assert_int_eq(stored_format(), LOG_FORMAT_BASE);
@@ -300,7 +300,7 @@ START_TEST(a_kill_loses_no_turn_and_splits_none)
             }
         }
         (void)close(fds[0]);
-        ck_assert_int_eq(waitpid(child, NULL, 0), child);
+        ck_assert_int_eq(waitpid(child, nullptr, 0), child);
         open_log();
         last_index = check_group(0);
         expect_last(last_index);
@@ -384,7 +384,8 @@ START_TEST(a_torn_record_is_dropped_but_a_gap_is_refused)
     expect_last(5);
     crash();
     file_damage(redo_path, DAMAGE_FLIP, RECORD_SIZE + 100);
-    ck_assert_int_eq(raft_log_open(path, CLUSTER, &raft_log, NULL), -EBADMSG);
+    ck_assert_int_eq(raft_log_open(path, CLUSTER, &raft_log, nullptr),
+                     -EBADMSG);
 }
 END_TEST
 
@@ -397,7 +398,8 @@ START_TEST(the_seal_of_the_database_shows_that_both_files_are_missing)
     ck_assert_int_eq(page_seal_write(fd, &(struct page_seal){ .page = 0 }), 0);
     ck_assert_int_eq(close(fd), 0);
     file_damage_run("rm %s %s", redo_path, seal_path);
-    ck_assert_int_eq(raft_log_open(path, CLUSTER, &raft_log, NULL), -EBADMSG);
+    ck_assert_int_eq(raft_log_open(path, CLUSTER, &raft_log, nullptr),
+                     -EBADMSG);
 }
 END_TEST
 
@@ -407,7 +409,7 @@ START_TEST(a_bad_sector_counts_only_where_a_record_may_be)
     run_turns(2);
     crash();
     bad_offset = 2 * RECORD_SIZE + (int64_t)_i * 4096;
-    ck_assert_int_eq(raft_log_open(path, CLUSTER, &raft_log, NULL),
+    ck_assert_int_eq(raft_log_open(path, CLUSTER, &raft_log, nullptr),
                      _i == 0 ? -EBADMSG : 0);
     if (_i > 0) {
         expect_last(3);
@@ -470,7 +472,7 @@ START_TEST(a_rollback_by_sqlite_stops_the_log)
 
     run_turns(3);
     ck_assert_int_eq(meta_sql_exec(&raft_log->sql, "ROLLBACK"), 0);
-    ck_assert_int_eq(raft_log_load(raft_log, 0, &saved, NULL), -EIO);
+    ck_assert_int_eq(raft_log_load(raft_log, 0, &saved, nullptr), -EIO);
     close_log();
     open_log();
     expect_last(4);

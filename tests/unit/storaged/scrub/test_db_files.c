@@ -43,7 +43,7 @@ static void add_replica(uint32_t group)
 static void close_log(void)
 {
     raft_log_close(raft_log);
-    raft_log = NULL;
+    raft_log = nullptr;
 }
 
 /* An open log that has been changed since an older copy was kept. */
@@ -73,7 +73,7 @@ static void teardown(void)
 {
     db_scrubber_stop(scrubber);
     block_store_close(store);
-    store = NULL;
+    store = nullptr;
     db_scrubber_free(scrubber);
     close_log();
     superblock_close(superblock);

@@ -69,7 +69,7 @@ static void reply_as(struct rpc_request *request, enum behavior behavior)
     reply.n_verdict = message->n_object;
     reply.verdict = verdicts;
     reply.layout = map->layout + (behavior == OTHER_LAYOUT);
-    rpc_reply(request, &reply.base, NULL, 0, 0);
+    rpc_reply(request, &reply.base, nullptr, 0, 0);
 }
 
 static void serve_judge(struct rpc_request *request, void *context)
@@ -148,7 +148,7 @@ static void setup(void)
     fixture_setup();
     ck_assert_int_eq(rpc_client_new(false, &rpc), 0);
     store = fixture_open();
-    inventory = NULL;
+    inventory = nullptr;
     node = 1;
     n_judged = 0;
     n_reports = 0;
@@ -156,7 +156,7 @@ static void setup(void)
 
 static void teardown(void)
 {
-    if (inventory != NULL) {
+    if (inventory != nullptr) {
         inventory_stop(inventory);
         inventory_free(inventory);
     }
@@ -377,8 +377,8 @@ static void wake_inventory(void *context)
 /* Run a scrub pass. Returns the number of damaged blocks that it reports. */
 static uint64_t scrub(void)
 {
-    const struct scrubber_config config = { store, &view, wake_inventory, NULL,
-                                            NULL };
+    const struct scrubber_config config = { store, &view, wake_inventory,
+                                            nullptr, nullptr };
     struct scrubber *scrubber;
     struct scrub_state state;
 

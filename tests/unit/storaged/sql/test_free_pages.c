@@ -63,7 +63,7 @@ int statvfs(const char *name, struct statvfs *ret_space)
     int rc = fstatvfs(fd, ret_space);
 
     (void)close(fd);
-    if (are_other_disks_full && strstr(name, directory) == NULL) {
+    if (are_other_disks_full && strstr(name, directory) == nullptr) {
         ret_space->f_bavail = 0;
     }
     return rc;
@@ -76,7 +76,7 @@ static void setup(void)
     (void)snprintf(path, sizeof path, "%s/db", directory);
     ck_assert_int_eq(meta_create(path, "database",
                                  "CREATE TABLE t(id INTEGER PRIMARY KEY, v)",
-                                 NULL),
+                                 nullptr),
                      0);
     expects_damage = false;
     are_other_disks_full = false;
@@ -106,7 +106,7 @@ static int64_t query(const char *text)
 
 static void open_database(void)
 {
-    ck_assert_int_eq(meta_sql_open(path, NULL, 256, &sql, NULL), 0);
+    ck_assert_int_eq(meta_sql_open(path, nullptr, 256, &sql, nullptr), 0);
 }
 
 static void prepare(const struct shape *shape)
@@ -245,7 +245,7 @@ static void check_after_power_failure(unsigned unsynced)
         ck_assert_int_eq(truncate(copy_path, file_pages() * PAGE_BYTES), 0);
     }
     ck_assert_int_eq(page_scrub_closed(copy_path), 0);
-    ck_assert_int_eq(meta_sql_open(copy_path, NULL, 256, &copy, NULL), 0);
+    ck_assert_int_eq(meta_sql_open(copy_path, nullptr, 256, &copy, nullptr), 0);
     ck_assert_int_eq(meta_sql_check(&copy), 0);
     ck_assert_int_eq(meta_sql_integer(&copy, "SELECT count(v) FROM t", &n), 0);
     ck_assert_int_eq(n, power.n_rows);

@@ -20,9 +20,10 @@ int __wrap_sqlite3_exec(sqlite3 *handle,
                         void *context,
                         char **ret_text)
 {
-    if (change != NULL && strstr(sql, "INSERT") != NULL) {
-        ck_assert_int_eq(__real_sqlite3_exec(handle, change, NULL, NULL, NULL),
-                         SQLITE_OK);
+    if (change != nullptr && strstr(sql, "INSERT") != nullptr) {
+        ck_assert_int_eq(
+            __real_sqlite3_exec(handle, change, nullptr, nullptr, nullptr),
+            SQLITE_OK);
     }
     return __real_sqlite3_exec(handle, sql, callback, context, ret_text);
 }
@@ -31,7 +32,7 @@ START_TEST(the_installed_libraries_pass)
 {
     struct errmsg msg = { "" };
 
-    change = NULL;
+    change = nullptr;
     ck_assert_msg(sql_self_check(&msg) == 0, "%s", msg.text);
     ck_assert_msg(raft_library_check(&msg) == 0, "%s", msg.text);
 }

@@ -35,11 +35,11 @@ static void setup(void)
         char path[64];
 
         (void)snprintf(path, sizeof path, "%s/%d", directory, i);
-        ck_assert_int_eq(
-            meta_create(path, "database", "CREATE TABLE t(n, v);" FILL, NULL),
-            0);
-        ck_assert_int_eq(meta_sql_open(path, NULL, 65536, &databases[i], NULL),
+        ck_assert_int_eq(meta_create(path, "database",
+                                     "CREATE TABLE t(n, v);" FILL, nullptr),
                          0);
+        ck_assert_int_eq(
+            meta_sql_open(path, nullptr, 65536, &databases[i], nullptr), 0);
     }
 }
 
@@ -118,7 +118,7 @@ static void *churn(void *sql)
             return sql;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 START_TEST(threads_that_take_each_others_pages_keep_their_data)
@@ -127,7 +127,7 @@ START_TEST(threads_that_take_each_others_pages_keep_their_data)
 
     for (int i = 0; i < N_DATABASES; i++) {
         ck_assert_int_eq(
-            pthread_create(&threads[i], NULL, churn, &databases[i]), 0);
+            pthread_create(&threads[i], nullptr, churn, &databases[i]), 0);
     }
     for (int i = 0; i < N_DATABASES; i++) {
         void *failed;

@@ -63,8 +63,8 @@ static void setup(void)
     ck_assert_ptr_nonnull(mkdtemp(directory));
     (void)snprintf(path, sizeof path, "%s/db", directory);
     (void)snprintf(wal, sizeof wal, "%s/db-wal", directory);
-    ck_assert_int_eq(meta_create(path, "database", SCHEMA, NULL), 0);
-    ck_assert_int_eq(page_watch_new(path, count_report, NULL, &watch), 0);
+    ck_assert_int_eq(meta_create(path, "database", SCHEMA, nullptr), 0);
+    ck_assert_int_eq(page_watch_new(path, count_report, nullptr, &watch), 0);
     n_reports = 0;
 }
 
@@ -77,7 +77,7 @@ static void teardown(void)
 
 static void open_writer(const char *vfs)
 {
-    ck_assert_int_eq(meta_sql_open(path, vfs, 64, &writer, NULL), 0);
+    ck_assert_int_eq(meta_sql_open(path, vfs, 64, &writer, nullptr), 0);
     ck_assert_int_eq(meta_sql_exec(&writer, "PRAGMA synchronous=FULL"), 0);
 }
 
@@ -91,7 +91,7 @@ static int64_t read_sum(void)
 {
     struct meta_sql sql = { 0 };
     int64_t sum = 0;
-    int rc = meta_sql_open(path, NULL, 64, &sql, NULL);
+    int rc = meta_sql_open(path, nullptr, 64, &sql, nullptr);
 
     if (rc == 0) {
         rc = meta_sql_integer(&sql, SUM, &sum);
@@ -141,7 +141,7 @@ START_TEST(nothing_is_committed_to_a_log_whose_name_is_not_durable)
     int rc;
 
     directory_error = -EIO;
-    rc = meta_sql_open(path, NULL, 64, &writer, NULL);
+    rc = meta_sql_open(path, nullptr, 64, &writer, nullptr);
     rc = rc != 0 ? rc : meta_sql_exec(&writer, "UPDATE hot SET v = 1");
     directory_error = 0;
     ck_assert_int_eq(rc, -EIO);
@@ -204,9 +204,9 @@ START_TEST(a_partial_read_verifies_the_whole_page)
     const sqlite3_int64 offset = page_offset(COLD_PAGE);
     uint8_t whole[PAGE_BYTES];
     uint8_t part[PAGE_BYTES];
-    sqlite3_file *file = NULL;
+    sqlite3_file *file = nullptr;
 
-    open_writer(NULL);
+    open_writer(nullptr);
     ck_assert_int_eq(sqlite3_file_control(writer.handle, "main",
                                           SQLITE_FCNTL_FILE_POINTER, &file),
                      SQLITE_OK);
@@ -345,7 +345,7 @@ static int64_t commit_twice_without_a_sync(void)
 
 static int64_t checkpoint(void)
 {
-    open_writer(NULL);
+    open_writer(nullptr);
     run("PRAGMA wal_checkpoint");
     return 0;
 }
@@ -410,12 +410,12 @@ START_TEST(a_reader_in_another_process_holds_up_checkpoints)
     (void)close(opened[1]);
     ck_assert_int_eq(read(opened[0], &byte, 1), 1);
     (void)close(opened[0]);
-    open_writer(NULL);
+    open_writer(nullptr);
     run("UPDATE hot SET v = 1");
     ck_assert_int_eq(
         meta_sql_integer(&writer, "PRAGMA wal_checkpoint", &is_busy), 0);
     (void)kill(child, SIGKILL);
-    ck_assert_int_eq(waitpid(child, NULL, 0), child);
+    ck_assert_int_eq(waitpid(child, nullptr, 0), child);
     ck_assert_int_eq(is_busy, 1);
     ck_assert_int_eq(
         meta_sql_integer(&writer, "PRAGMA wal_checkpoint", &is_busy), 0);
@@ -464,7 +464,7 @@ START_TEST(a_converted_database_can_shrink_in_steps)
 
     create_without_trailers();
     ck_assert_int_eq(page_convert(path, false), 0);
-    open_writer(NULL);
+    open_writer(nullptr);
     ck_assert_int_eq(meta_sql_integer(&writer, "PRAGMA auto_vacuum", &mode), 0);
     ck_assert_int_eq(mode, 2); /* INCREMENTAL */
 }

@@ -90,7 +90,7 @@ static void tear_down(void)
 static int write_records(int n_max)
 {
     static uint8_t data[DATA_SIZE];
-    struct redo_log *log = NULL;
+    struct redo_log *log = nullptr;
     int n = 0;
 
     ck_assert_int_eq(redo_log_open(path, &log), 0);

@@ -69,8 +69,8 @@ START_TEST(a_denial_names_the_file_and_the_remedy)
     ck_assert_msg(check_as_node(&msg) == 0, "%s", msg.text);
     shell(denials[_i].command);
     ck_assert_int_eq(check_as_node(&msg), -EACCES);
-    ck_assert_msg(strstr(msg.text, denials[_i].file) != NULL &&
-                      strstr(msg.text, denials[_i].remedy) != NULL,
+    ck_assert_msg(strstr(msg.text, denials[_i].file) != nullptr &&
+                      strstr(msg.text, denials[_i].remedy) != nullptr,
                   "%s", msg.text);
 }
 END_TEST
@@ -101,7 +101,7 @@ START_TEST(only_the_files_of_the_node_change_their_owner)
     if (_i == 1) {
         shell("chown 0:0 .");
     }
-    ck_assert_int_eq(data_dir_restore_owner(data_dir(0), NULL), 0);
+    ck_assert_int_eq(data_dir_restore_owner(data_dir(0), nullptr), 0);
     shell("test \"$(find * ! -uid 4711 -o ! -gid 4712)\" = lost+found");
 }
 END_TEST
@@ -111,7 +111,7 @@ START_TEST(files_outside_the_directory_keep_their_owner)
     shell("mkdir ../other && touch ../other/a ../other/b ../other/index.db && "
           "rm -r blocks && ln -s ../other blocks && ln -s ../other/a map && "
           "ln ../other/b joins");
-    ck_assert_int_eq(data_dir_restore_owner(data_dir(0), NULL), 0);
+    ck_assert_int_eq(data_dir_restore_owner(data_dir(0), nullptr), 0);
     shell("! find ../other ! -uid 0 | grep .");
 }
 END_TEST

@@ -88,7 +88,7 @@ START_TEST(a_bucket_regains_versioning_locks_and_encryption)
     old.encrypts = true;
     result = _i == 0 ? roll_back(&now, &old) : roll_back(&old, &now);
     ck_assert(result->versioning == old.versioning && result->encrypts &&
-              result->object_lock != NULL);
+              result->object_lock != nullptr);
 }
 END_TEST
 
@@ -131,8 +131,8 @@ START_TEST(only_lifecycle_rules_that_both_have_stay)
     result = roll_back(&buckets[0], &buckets[1])->lifecycle;
     ck_assert(result->n_rules == 1 && result->rules[0]->days == 2);
     ck_assert_uint_ne(result->generation, lifecycles[0].generation);
-    ck_assert_ptr_null(roll_back(&buckets[0], NULL)->lifecycle);
-    buckets[0].lifecycle = NULL;
+    ck_assert_ptr_null(roll_back(&buckets[0], nullptr)->lifecycle);
+    buckets[0].lifecycle = nullptr;
     ck_assert_ptr_null(roll_back(&buckets[0], &buckets[1])->lifecycle);
 }
 END_TEST

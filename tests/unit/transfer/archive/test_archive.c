@@ -174,7 +174,7 @@ START_TEST(a_failure_at_any_step_damages_nothing_and_is_cleaned_up)
         rc = rc != 0 ? rc : prune(1);
         n_calls_left = -1;
         assert_nothing_is_damaged();
-        ck_assert_int_eq(archive_find(&archive, NULL, &newest, &msg), 0);
+        ck_assert_int_eq(archive_find(&archive, nullptr, &newest, &msg), 0);
         add("F");
         ck_assert_int_eq(prune(1), 0);
         ck_assert_uint_eq(archive.n_backups, 1);
@@ -195,7 +195,7 @@ START_TEST(a_lost_manifest_is_damage_and_its_parts_are_kept)
         manifest_name(archive.backups[_i].manifest.id, MANIFEST_COMPLETE));
     ck_assert_int_eq(prune(1), 0);
     ck_assert_uint_eq(archive.n_backups, 3);
-    ck_assert_int_eq(archive_find(&archive, NULL, &newest, &msg), 0);
+    ck_assert_int_eq(archive_find(&archive, nullptr, &newest, &msg), 0);
     ck_assert_int_eq(archive_check_chain(&archive, newest, &msg), -EBADMSG);
     ck_assert_ptr_nonnull(strstr(msg.text, ".manifest is missing"));
 }
@@ -307,7 +307,7 @@ START_TEST(a_chain_counts_as_damaged_until_all_of_it_is_found_intact)
     add("FFiFi");
     archive.backups[2].finding = BACKUP_FOUND_DAMAGED;
     archive.backups[3].finding = BACKUP_FOUND_DAMAGED;
-    report.n_damaged_chain = archive_damage_update(NULL, &archive, first);
+    report.n_damaged_chain = archive_damage_update(nullptr, &archive, first);
     report.damaged_chain = first;
     archive_fixture_reload();
     for (size_t i = 0; i < 5; i++) {

@@ -10,10 +10,10 @@
 #include "transfer/extract/local_target.h"
 
 static const struct sample_node first[] = {
-    { S_IFDIR, 0, NULL, "dir", NULL },
-    { S_IFREG, 1, NULL, "file", "bytes" },
-    { S_IFLNK, 0, NULL, "to-dir", "../beside" },
-    { S_IFLNK, 0, NULL, "to-file", "../beside/file" },
+    { S_IFDIR, 0, nullptr, "dir", nullptr },
+    { S_IFREG, 1, nullptr, "file", "bytes" },
+    { S_IFLNK, 0, nullptr, "to-dir", "../beside" },
+    { S_IFLNK, 0, nullptr, "to-file", "../beside/file" },
     { 0 },
 };
 
@@ -70,43 +70,45 @@ static const struct {
     struct sample_node nodes[3];
 } invalid[] = {
     { "another type",
-      { { S_IFDIR, 0, "to-dir", "to-dir", NULL },
-        { S_IFREG, 1, NULL, "new", "x" } } },
+      { { S_IFDIR, 0, "to-dir", "to-dir", nullptr },
+        { S_IFREG, 1, nullptr, "new", "x" } } },
     { "another type", { { S_IFREG, 0, "to-file", "to-file", "x" } } },
-    { "already exists", { { S_IFREG, 0, NULL, "to-file", "x" } } },
+    { "already exists", { { S_IFREG, 0, nullptr, "to-file", "x" } } },
     { "already exists",
-      { { S_IFLNK, 0, NULL, "new", "../beside" },
-        { S_IFDIR, 0, NULL, "new", NULL } } },
+      { { S_IFLNK, 0, nullptr, "new", "../beside" },
+        { S_IFDIR, 0, nullptr, "new", nullptr } } },
     { "not a directory",
-      { { S_IFLNK, 0, "to-dir", "to-dir", NULL },
-        { S_IFREG, 1, NULL, "new", "x" } } },
-    { "slash", { { S_IFREG, 0, NULL, "../beside/new", "x" } } },
-    { "'..'", { { S_IFDIR, 0, NULL, "..", NULL } } },
-    { "is missing", { { S_IFREG, 0, "absent", NULL, NULL } } },
-    { "not empty", { { S_IFDIR, 0, "dir", NULL, NULL } } },
+      { { S_IFLNK, 0, "to-dir", "to-dir", nullptr },
+        { S_IFREG, 1, nullptr, "new", "x" } } },
+    { "slash", { { S_IFREG, 0, nullptr, "../beside/new", "x" } } },
+    { "'..'", { { S_IFDIR, 0, nullptr, "..", nullptr } } },
+    { "is missing", { { S_IFREG, 0, "absent", nullptr, nullptr } } },
+    { "not empty", { { S_IFDIR, 0, "dir", nullptr, nullptr } } },
     { "listed twice",
-      { { S_IFDIR, 0, "dir", "a", NULL }, { S_IFDIR, 0, "dir", "b", NULL } } },
+      { { S_IFDIR, 0, "dir", "a", nullptr },
+        { S_IFDIR, 0, "dir", "b", nullptr } } },
 };
 
 START_TEST(an_invalid_increment_is_refused_before_anything_is_created)
 {
     ck_assert_int_eq(archive_fixture_add(false, invalid[_i].nodes), 0);
     ck_assert_int_eq(mkdir("out", 0700), 0);
-    ck_assert_int_eq(extract(NULL, "out"), -EBADMSG);
-    ck_assert_msg(strstr(msg.text, invalid[_i].cause) != NULL, "%s", msg.text);
+    ck_assert_int_eq(extract(nullptr, "out"), -EBADMSG);
+    ck_assert_msg(strstr(msg.text, invalid[_i].cause) != nullptr, "%s",
+                  msg.text);
     ck_assert_int_eq(rmdir("out"), 0);
 }
 END_TEST
 
 START_TEST(symbolic_links_are_created_and_never_followed)
 {
-    ck_assert_int_eq(extract(NULL, "out"), 0);
+    ck_assert_int_eq(extract(nullptr, "out"), 0);
     ck_assert(S_ISLNK(status_of("out/to-file").st_mode));
     ck_assert_int_eq(status_of("out/to-file").st_mtime, 1);
     ck_assert_int_eq(extract("to-dir/file", "other"), -ENOENT);
     ck_assert_int_eq(extract("../beside", "other"), -ENOENT);
     ck_assert_int_eq(extract("dir/file", "out/to-file"), -EEXIST);
-    ck_assert_int_eq(extract(NULL, "beside"), -EEXIST);
+    ck_assert_int_eq(extract(nullptr, "beside"), -EEXIST);
 }
 END_TEST
 
@@ -114,8 +116,9 @@ START_TEST(a_path_is_found_after_a_rename)
 {
     static const char *const paths[] = { "new/file", "/top/new/file",
                                          "./new//file" };
-    const struct sample_node renamed[] = { { S_IFDIR, 0, "dir", "new", NULL },
-                                           { 0 } };
+    const struct sample_node renamed[] = {
+        { S_IFDIR, 0, "dir", "new", nullptr }, { 0 }
+    };
 
     ck_assert_int_eq(archive_fixture_add(false, renamed), 0);
     ck_assert_int_eq(extract("dir/file", "out"), -ENOENT);
@@ -133,10 +136,10 @@ START_TEST(paths_may_exceed_the_limit_of_system_calls)
 
     memset(name, 'n', NAME_MAX);
     for (uint32_t i = 0; i + 1 < sizeof nodes / sizeof *nodes; i++) {
-        nodes[i] = (struct sample_node){ S_IFDIR, i, NULL, name, NULL };
+        nodes[i] = (struct sample_node){ S_IFDIR, i, nullptr, name, nullptr };
     }
     ck_assert_int_eq(archive_fixture_add(true, nodes), 0);
-    ck_assert(extract(NULL, "out") == 0 && chdir("out") == 0);
+    ck_assert(extract(nullptr, "out") == 0 && chdir("out") == 0);
     for (size_t i = 0; nodes[i].type != 0; i++) {
         ck_assert(status_of(name).st_mtime == 1 && chdir(name) == 0);
     }
@@ -146,15 +149,16 @@ END_TEST
 
 START_TEST(a_new_filesystem_counts_as_empty)
 {
-    const struct sample_node own[] = { { S_IFDIR, 0, NULL, "lost+found", NULL },
-                                       { 0 } };
+    const struct sample_node own[] = {
+        { S_IFDIR, 0, nullptr, "lost+found", nullptr }, { 0 }
+    };
 
     ck_assert(_i == 0 || archive_fixture_add(false, own) == 0);
     ck_assert(mkdir("out", 0755) == 0 && mkdir("out/lost+found", 0700) == 0);
     ck_assert_int_eq(mknod("out/lost+found/#12", 0600, 0), 0);
-    ck_assert_int_eq(extract(NULL, "out"), -EEXIST);
+    ck_assert_int_eq(extract(nullptr, "out"), -EEXIST);
     ck_assert_int_eq(unlink("out/lost+found/#12"), 0);
-    ck_assert_int_eq(extract(NULL, "out"), 0);
+    ck_assert_int_eq(extract(nullptr, "out"), 0);
     ck_assert_uint_eq(status_of("out/lost+found").st_mode,
                       S_IFDIR | (_i == 0 ? 0700 : 0751));
 }

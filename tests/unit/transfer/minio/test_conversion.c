@@ -32,7 +32,7 @@ static char *requote(const char *text)
 {
     char *json = arena_strdup(&arena, text);
 
-    for (char *c = json; (c = strchr(c, '\'')) != NULL;) {
+    for (char *c = json; (c = strchr(c, '\'')) != nullptr;) {
         *c = '"';
     }
     return json;
@@ -145,24 +145,24 @@ static bool is_allowed(const char *statements,
     const struct query query = { .request = &request,
                                  .operation = operation,
                                  .bucket = &bucket,
-                                 .key = is_on_key ? "a" : NULL,
-                                 .version_id = is_on_key ? "null" : NULL };
+                                 .key = is_on_key ? "a" : nullptr,
+                                 .version_id = is_on_key ? "null" : nullptr };
     json_t *json = document_keep(
         &arena, json_loads(requote(arena_printf(&arena, "{'Statement':[%s}]}",
                                                 statements)),
-                           0, NULL));
+                           0, nullptr));
     const struct bucket_policy *policy;
 
     json =
         conversion_rewrite_policy(&conversion, json, bucket_name, false, "p");
-    if (json == NULL) {
+    if (json == nullptr) {
         return false;
     }
     policy = bucket_policy_parse_stored(&arena, document_print(&arena, json, 0),
                                         bucket_name);
     ck_assert_ptr_nonnull(policy);
     return bucket_policy_find(policy, &query,
-                              &(const struct policy_statement *){ NULL }) ==
+                              &(const struct policy_statement *){ nullptr }) ==
            POLICY_ALLOW;
 }
 
@@ -172,8 +172,8 @@ START_TEST(a_policy_allows_no_more_and_names_what_it_refuses)
 {
     const struct example *example = &examples[_i];
 
-    ck_assert(is_allowed(example->statements, NULL, &ann, example->operation) ==
-              (example->outcome == ALLOWED));
+    ck_assert(is_allowed(example->statements, nullptr, &ann,
+                         example->operation) == (example->outcome == ALLOWED));
     ck_assert_msg((conversion.notes.size > 0) == (example->outcome == NAMED),
                   "%s", text_get(&conversion.notes));
 }
@@ -183,7 +183,7 @@ START_TEST(a_buckets_policy_gives_users_nothing)
 {
     const char *statement = ALLOW("GetObject", "data/*") ",'Principal':'*'";
 
-    ck_assert(is_allowed(statement, "data", NULL, S3_OP_GET_OBJECT));
+    ck_assert(is_allowed(statement, "data", nullptr, S3_OP_GET_OBJECT));
     ck_assert(!is_allowed(statement, "data", &ann, S3_OP_GET_OBJECT));
 }
 END_TEST

@@ -45,7 +45,7 @@ static void fill(struct fixture *fixture, const char *letters)
 
 static int letter_of(const Gabion__Snapshot *snapshot)
 {
-    return snapshot != NULL ? (int)snapshot->origin : '-';
+    return snapshot != nullptr ? (int)snapshot->origin : '-';
 }
 
 static const struct {

@@ -32,7 +32,7 @@ static char *requote(const char *text)
 {
     char *json = arena_strdup(&arena, text);
 
-    for (char *c = json; (c = strchr(c, '\'')) != NULL;) {
+    for (char *c = json; (c = strchr(c, '\'')) != nullptr;) {
         *c = '"';
     }
     return json;
@@ -90,7 +90,8 @@ START_TEST(a_rule_with_an_unfilled_part_is_refused)
     ck_assert_int_eq(
         set("lifecycle", arena_printf(&arena, "{%s}", unfilled_rules[_i])),
         -EINVAL);
-    ck_assert_msg(strstr(msg.text, " is null, empty") != NULL, "%s", msg.text);
+    ck_assert_msg(strstr(msg.text, " is null, empty") != nullptr, "%s",
+                  msg.text);
 }
 END_TEST
 
@@ -101,7 +102,7 @@ END_TEST
 START_TEST(a_document_with_a_variable_of_a_template_is_refused)
 {
     ck_assert_int_eq(set("policy", DENY_KEYS("{{ team }}/*")), -EINVAL);
-    ck_assert_msg(strstr(msg.text, "nothing has expanded") != NULL, "%s",
+    ck_assert_msg(strstr(msg.text, "nothing has expanded") != nullptr, "%s",
                   msg.text);
     ck_assert_int_eq(set("tags", "{'team':'<%= team %>'}"), -EINVAL);
     ck_assert_int_eq(

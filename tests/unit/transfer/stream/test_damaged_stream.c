@@ -44,7 +44,7 @@ static void put_old(struct stream_frame *frame, uint32_t flags)
                      0);
     memcpy(frame->bytes, &head, sizeof head);
     ck_assert_int_eq(
-        sink.write(sink.context, frame->bytes, frame->size, NULL, &msg), 0);
+        sink.write(sink.context, frame->bytes, frame->size, nullptr, &msg), 0);
     stream_frame_clear(frame);
 }
 
@@ -57,13 +57,13 @@ static void begin_old(struct stream_header header,
 
     prefix[FRAME_MAGIC_SIZE] = 1;
     ck_assert_int_eq(
-        sink.write(sink.context, prefix, sizeof prefix, NULL, &msg), 0);
+        sink.write(sink.context, prefix, sizeof prefix, nullptr, &msg), 0);
     old_chain = (struct frame_chain){ 0 };
-    header.is_encrypted = key != NULL;
+    header.is_encrypted = key != nullptr;
     record_put_header(&frame, &header);
     frame.size--; /* the version */
     put_old(&frame, 0);
-    ck_assert(key == NULL || frame_chain_set_key(&old_chain, key) == 0);
+    ck_assert(key == nullptr || frame_chain_set_key(&old_chain, key) == 0);
     record_put_node(&frame, &plan->nodes[0]);
     for (size_t i = 1; i <= N_FILES; i++) {
         record_put_node(&frame, &plan->nodes[i]);
@@ -106,14 +106,14 @@ static void put_half(struct stream_writer *writer,
 
 static void write_stream(int variant, uint64_t seed)
 {
-    static const char *const names[] = { NULL, "a", "b", "c" };
+    static const char *const names[] = { nullptr, "a", "b", "c" };
     const struct stream_header header = { .origin = 1, .name = "s" };
     struct stream_frame frame = { 0 };
     struct stream_plan plan = { 0 };
     struct stream_writer *writer;
 
     version = variant % 2 == 0 ? 1 : STREAM_VERSION;
-    key = variant / 2 > 0 ? &secret : NULL;
+    key = variant / 2 > 0 ? &secret : nullptr;
     memory.size = memory.n_ends = 0;
     for (uint32_t i = 0; i <= N_FILES; i++) {
         const struct stream_node node = { .type = i > 0 ? S_IFREG : S_IFDIR,
@@ -186,7 +186,7 @@ static uint64_t find_part(void *context, uint64_t offset)
 /* Returns the lost files as bits. All others must be complete and right. */
 static unsigned read_stream(const bool *wanted, bool is_damaged)
 {
-    const struct stream_storage storage = { read_at, find_part, NULL,
+    const struct stream_storage storage = { read_at, find_part, nullptr,
                                             memory.size };
     struct stream_record record = { 0 };
     size_t n_right[N_FILES + 1] = { 0 };
@@ -231,14 +231,15 @@ static void damage_costs_only_its_files(size_t start, size_t end)
         touched |= (unsigned)(start < start_of(i + 1) && end > start_of(i))
                    << i;
     }
-    ck_assert_msg((read_stream(NULL, true) & ~touched) == 0, "at %zu", start);
+    ck_assert_msg((read_stream(nullptr, true) & ~touched) == 0, "at %zu",
+                  start);
     memcpy(memory.bytes, saved, memory.size);
 }
 
 START_TEST(any_byte_costs_at_most_its_file)
 {
     write_stream(_i, 0);
-    ck_assert_uint_eq(read_stream(NULL, false), 0);
+    ck_assert_uint_eq(read_stream(nullptr, false), 0);
     for (size_t i = 0; i < memory.size; i++) {
         damage_costs_only_its_files(i, i + 1);
     }
@@ -264,13 +265,13 @@ START_TEST(frames_of_another_stream_are_not_used)
     write_stream(_i, 0);
     memcpy(memory.bytes + start_of(2), other.bytes + start_of(2),
            start_of(3) - start_of(2));
-    ck_assert_uint_eq(read_stream(NULL, true), 1u << 2);
+    ck_assert_uint_eq(read_stream(nullptr, true), 1u << 2);
     memory.bytes[start_of(2) - 1]++;
-    ck_assert_uint_eq(read_stream(NULL, true), 1u << 1 | 1u << 2);
+    ck_assert_uint_eq(read_stream(nullptr, true), 1u << 1 | 1u << 2);
     write_stream(_i, 0);
     memcpy(memory.bytes + start_of(3), other.bytes + start_of(3),
            memory.size - start_of(3));
-    ck_assert_uint_eq(read_stream(NULL, true), 1u << 3);
+    ck_assert_uint_eq(read_stream(nullptr, true), 1u << 3);
 }
 END_TEST
 

@@ -22,7 +22,7 @@
 
 static const struct stream_key key = { .bytes = { 1 } };
 static const struct stream_key other_key = { .bytes = { 2 } };
-static const struct stream_key *const keys[] = { NULL, &key };
+static const struct stream_key *const keys[] = { nullptr, &key };
 
 static struct stream_example example;
 static struct stream_memory memory;
@@ -40,7 +40,7 @@ static void teardown(void)
 
 static int verify(const struct stream_key *with)
 {
-    struct stream_reader *reader = NULL;
+    struct stream_reader *reader = nullptr;
     int rc =
         stream_reader_new(stream_memory_source(&memory), with, &reader, &msg);
 
@@ -54,15 +54,15 @@ static int verify(const struct stream_key *with)
 static void expect_refusal(const struct stream_key *with, const char *cause)
 {
     ck_assert_msg(verify(with) != 0, "accepted instead of: %s", cause);
-    ck_assert_msg(strstr(msg.text, cause) != NULL, "'%s' lacks '%s'", msg.text,
-                  cause);
+    ck_assert_msg(strstr(msg.text, cause) != nullptr, "'%s' lacks '%s'",
+                  msg.text, cause);
 }
 
 /* Write the changed example, and begin with a new one. */
 static void expect_invalid(const char *cause)
 {
-    stream_example_write(&example, NULL, &memory);
-    expect_refusal(NULL, cause);
+    stream_example_write(&example, nullptr, &memory);
+    expect_refusal(nullptr, cause);
     teardown();
     setup();
 }
@@ -79,7 +79,7 @@ START_TEST(the_reader_returns_what_was_written)
     struct stream_record record;
 
     stream_example_write(&example, keys[_i], &memory);
-    ck_assert_int_eq(memmem(memory.bytes, memory.size, "user.a", 6) == NULL,
+    ck_assert_int_eq(memmem(memory.bytes, memory.size, "user.a", 6) == nullptr,
                      _i);
     ck_assert_uint_lt(memory.ends[DATA_FRAME] - memory.ends[DATA_FRAME - 1],
                       150);
@@ -98,7 +98,7 @@ START_TEST(the_reader_returns_what_was_written)
         ck_assert_int_eq(record.kind, wanted->kind);
         ck_assert_uint_eq(record.length, wanted->length);
         ck_assert_int_eq(record.inode.mtime_ns, wanted->inode.mtime_ns);
-        ck_assert(wanted->data == NULL ||
+        ck_assert(wanted->data == nullptr ||
                   memcmp(record.data, wanted->data, wanted->length) == 0);
     }
     ck_assert_int_eq(stream_reader_next(reader, &record), 0);
@@ -110,18 +110,18 @@ END_TEST
 START_TEST(any_flipped_bit_and_any_other_length_is_found_without_the_key)
 {
     stream_example_write(&example, keys[_i], &memory);
-    ck_assert_int_eq(verify(NULL), 0);
+    ck_assert_int_eq(verify(nullptr), 0);
     for (size_t i = 0; i < 8 * memory.size; i++) {
         memory.bytes[i / 8] ^= (uint8_t)(1u << i % 8);
-        ck_assert_int_ne(verify(NULL), 0);
+        ck_assert_int_ne(verify(nullptr), 0);
         memory.bytes[i / 8] ^= (uint8_t)(1u << i % 8);
     }
     memory.size++;
-    expect_refusal(NULL, "data follows its end");
+    expect_refusal(nullptr, "data follows its end");
     for (memory.size -= 2; memory.size > 0; memory.size--) {
-        expect_refusal(NULL, "truncated");
+        expect_refusal(nullptr, "truncated");
     }
-    expect_refusal(NULL, "empty");
+    expect_refusal(nullptr, "empty");
 }
 END_TEST
 
@@ -130,17 +130,17 @@ START_TEST(frames_must_be_in_order_and_of_one_stream)
     static struct stream_memory other;
     size_t start;
 
-    stream_example_write(&example, NULL, &memory);
-    stream_example_write(&example, NULL, &other);
+    stream_example_write(&example, nullptr, &memory);
+    stream_example_write(&example, nullptr, &other);
     start = memory.ends[PLAN_FRAME];
     memmove(memory.bytes + start, memory.bytes + memory.ends[PLAN_FRAME + 1],
             memory.size);
-    expect_refusal(NULL, "out of order");
+    expect_refusal(nullptr, "out of order");
     memcpy(memory.bytes + start, other.bytes + other.ends[PLAN_FRAME],
            other.size);
-    expect_refusal(NULL, "another stream");
+    expect_refusal(nullptr, "another stream");
     memory.bytes[FRAME_MAGIC_SIZE]++;
-    expect_refusal(NULL, "newer format version 4");
+    expect_refusal(nullptr, "newer format version 4");
 }
 END_TEST
 
@@ -149,7 +149,7 @@ START_TEST(a_key_authenticates_the_stream)
     struct frame_head head;
     uint8_t *frame;
 
-    stream_example_write(&example, NULL, &memory);
+    stream_example_write(&example, nullptr, &memory);
     expect_refusal(&key, "is not encrypted");
     stream_example_write(&example, &key, &memory);
     expect_refusal(&other_key, "the key is wrong");
@@ -295,7 +295,7 @@ END_TEST
 
 START_TEST(the_depth_is_limited)
 {
-    struct stream_name name = { .text = { "deep", NULL } };
+    struct stream_name name = { .text = { "deep", nullptr } };
 
     for (unsigned depth = 1; depth <= STREAM_DEPTH_MAX + (unsigned)_i;
          depth++) {
@@ -306,8 +306,8 @@ START_TEST(the_depth_is_limited)
         ck_assert_int_eq(stream_plan_add_name(&example.plan, name), 0);
         name.parent[STREAM_BASE] = EXAMPLE_FILE + depth;
     }
-    stream_example_write(&example, NULL, &memory);
-    ck_assert_int_eq(verify(NULL), _i == 0 ? 0 : -EBADMSG);
+    stream_example_write(&example, nullptr, &memory);
+    ck_assert_int_eq(verify(nullptr), _i == 0 ? 0 : -EBADMSG);
     ck_assert_int_eq(
         strncmp(stream_plan_path(&example.plan, 4000, STREAM_BASE).text,
                 ".../deep/", 9),
@@ -348,11 +348,11 @@ END_TEST
 /* A mark begins with the version, in little-endian hexadecimal. */
 START_TEST(a_mark_of_version_2_is_continued_but_none_of_version_1)
 {
-    stream_example_write(&example, NULL, &memory);
+    stream_example_write(&example, nullptr, &memory);
     memory.marks[DATA_FRAME].text[1] = '1';
-    ck_assert_int_eq(continue_with(NULL, 77), -ESTALE);
+    ck_assert_int_eq(continue_with(nullptr, 77), -ESTALE);
     memory.marks[DATA_FRAME].text[1] = '2';
-    ck_assert_int_eq(continue_with(NULL, 77), 0);
+    ck_assert_int_eq(continue_with(nullptr, 77), 0);
 }
 END_TEST
 

@@ -80,7 +80,7 @@ static const struct {
 
 static bool has(const struct row *row, char flag)
 {
-    return strchr(row->flags, flag) != NULL;
+    return strchr(row->flags, flag) != nullptr;
 }
 
 START_TEST(one_moment_returns)
@@ -95,7 +95,7 @@ START_TEST(one_moment_returns)
     struct trash_tree tree = { &arena, "/t", candidates, 0 };
     struct trash_period period;
 
-    for (size_t i = 0; rows[i].path != NULL; i = ++tree.n) {
+    for (size_t i = 0; rows[i].path != nullptr; i = ++tree.n) {
         const struct row *row = &rows[i];
 
         attrs[i] = (Gabion__Attr){ .mode = has(row, 'd') ? S_IFDIR : S_IFREG,

@@ -26,7 +26,7 @@ static bool is_cold; /* false on tmpfs, where nothing needs reading ahead */
 static void on_done(void *context, void *request, struct block_piece *piece)
 {
     (void)context;
-    if (piece != NULL) {
+    if (piece != nullptr) {
         *(struct block_piece *)request = *piece;
     }
     (void)sem_post(&completed);
@@ -62,7 +62,7 @@ static void setup(void)
     is_cold = fs.f_type != TMPFS_MAGIC;
     (void)close(fd);
     (void)sem_init(&completed, 0, 0);
-    ck_assert_int_eq(read_ahead_new(store, on_done, NULL, &ahead), 0);
+    ck_assert_int_eq(read_ahead_new(store, on_done, nullptr, &ahead), 0);
 }
 
 static void teardown(void)
@@ -77,7 +77,7 @@ static void teardown(void)
 static bool get_block(uint64_t serial, uint32_t stripe, uint32_t offset)
 {
     static uint8_t wanted[LENGTH];
-    struct block_piece piece = { .buf = NULL };
+    struct block_piece piece = { .buf = nullptr };
     struct ahead_get get = { fixture_key(serial, stripe, 0), offset,
                              LENGTH - offset, &piece };
     const uint8_t *bytes;
@@ -85,7 +85,7 @@ static bool get_block(uint64_t serial, uint32_t stripe, uint32_t offset)
     if (read_ahead_get(ahead, &get, &piece) == -EINPROGRESS) {
         ck_assert_int_eq(sem_wait(&completed), 0);
     }
-    if (piece.buf == NULL) {
+    if (piece.buf == nullptr) {
         ck_assert(!read_ahead_note_miss(ahead, &get));
         return false;
     }
@@ -113,7 +113,7 @@ END_TEST
 
 START_TEST(an_early_second_get_waits_for_the_first_turn)
 {
-    struct block_piece piece = { .buf = NULL };
+    struct block_piece piece = { .buf = nullptr };
     struct ahead_get get = { fixture_key(4, 1, 0), 0, FULL_LENGTH, &piece };
     struct index_row row;
 
@@ -122,7 +122,7 @@ START_TEST(an_early_second_get_waits_for_the_first_turn)
     ck_assert(read_ahead_would_overtake(ahead, &get) == is_cold);
     ck_assert(read_ahead_note_miss(ahead, &get));
     ck_assert_int_eq(sem_wait(&completed), 0);
-    ck_assert((piece.buf != NULL) == is_cold);
+    ck_assert((piece.buf != nullptr) == is_cold);
     buf_unref(piece.buf);
 }
 END_TEST
@@ -151,7 +151,7 @@ START_TEST(three_further_ranges_of_a_block_read_all_of_it)
 
     /* A restart puts all blocks into the index. */
     read_ahead_free(ahead);
-    ahead = NULL;
+    ahead = nullptr;
     block_store_close(store);
     disk.disk.prefetch = count_prefetch;
     store = fixture_open();

@@ -55,10 +55,10 @@ static void fill(uint64_t target)
     Gabion__Extent **pointers = calloc(N_EXTENTS, sizeof(Gabion__Extent *));
     struct meta_commit c;
 
-    ck_assert(extents != NULL && pointers != NULL);
+    ck_assert(extents != nullptr && pointers != nullptr);
     meta_commit_init(&c, &f, 1);
     c.infos[0].size = SIZE;
-    meta_commit_add(&c, target, NULL, 0, SIZE);
+    meta_commit_add(&c, target, nullptr, 0, SIZE);
     for (uint64_t i = 0; i < N_EXTENTS; i++) {
         gabion__extent__init(&extents[i]);
         extents[i].offset = extents[i].object_offset = i * STRIDE;
@@ -126,7 +126,7 @@ static uint64_t read_page(uint64_t file, uint64_t offset, uint64_t *found)
     }
     ck_assert(is_valid);
     offset = reply->end ? SIZE : offset;
-    gabion__get_layout_reply__free_unpacked(reply, NULL);
+    gabion__get_layout_reply__free_unpacked(reply, nullptr);
     return offset;
 }
 
@@ -245,7 +245,7 @@ START_TEST(the_holes_of_a_commit_share_one_budget)
 
     holes[0].length = holes[1].length = holes[1].offset = SIZE / 2;
     meta_commit_init(&c, &f, 0);
-    meta_commit_add(&c, ino, NULL, 0, 0);
+    meta_commit_add(&c, ino, nullptr, 0, 0);
     c.files[0].hole = pointers;
     c.files[0].n_hole = 2;
     ck_assert_int_eq(meta_commit_run(&c), 0);
@@ -300,7 +300,7 @@ static int clone_borrowed(uint64_t length)
     struct meta_commit c;
 
     meta_commit_init(&c, &f, 0);
-    meta_commit_add(&c, ino, NULL, 0, length);
+    meta_commit_add(&c, ino, nullptr, 0, length);
     borrowed.content = &c.body;
     borrowed.session = f.session;
     body.ino = ino;

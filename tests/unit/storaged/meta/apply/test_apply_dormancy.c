@@ -144,7 +144,7 @@ static int read_error(uint64_t session, uint64_t ino)
     request.ino = ino;
     ck_assert_int_eq(meta_read_attr(f.reader, &request, &reply), 0);
     error = reply->error;
-    gabion__attr_reply__free_unpacked(reply, NULL);
+    gabion__attr_reply__free_unpacked(reply, nullptr);
     return error;
 }
 
@@ -188,7 +188,7 @@ int main(void)
     Suite *suite = suite_create("apply_dormancy");
     TCase *tcase = tcase_create("apply_dormancy");
 
-    tcase_add_checked_fixture(tcase, NULL, teardown);
+    tcase_add_checked_fixture(tcase, nullptr, teardown);
     tcase_add_loop_test(
         tcase, a_conflict_with_a_dormant_lock_is_passed_to_the_leader, 0, 2);
     tcase_add_test(tcase, a_session_that_has_woken_has_its_locks);

@@ -90,7 +90,7 @@ START_TEST(a_protected_file_accepts_an_empty_commit)
     begin(FEATURE_LEVEL_COHERENCE);
     GIVES(add_flag(file, protections[_i]), 0);
     meta_commit_init(&commit, &f, 0);
-    meta_commit_add(&commit, file, NULL, 0, 0);
+    meta_commit_add(&commit, file, nullptr, 0, 0);
     commit.files[0].mtime_ns = commit.files[0].ctime_ns = 0;
     GIVES(meta_commit_run(&commit), 0);
     commit.files[0].mtime_ns = 5;
@@ -139,7 +139,7 @@ static int64_t birth_in(uint64_t snapshot, uint64_t ino)
     GIVES(meta_read_attr(f.reader, &request, &reply), 0);
     GIVES(reply->error, 0);
     birth_ns = reply->attr->birth_ns;
-    gabion__attr_reply__free_unpacked(reply, NULL);
+    gabion__attr_reply__free_unpacked(reply, nullptr);
     return birth_ns;
 }
 

@@ -62,7 +62,7 @@ static uint64_t open_shard(struct meta_fixture *f, bool has_trash)
     ino = meta_fixture_file(f, META_ROOT_INO, "fragmented");
     meta_commit_init(&commit, f, 1);
     commit.infos[0].size = (uint64_t)N_EXTENTS * 2;
-    meta_commit_add(&commit, ino, NULL, 0, commit.infos[0].size);
+    meta_commit_add(&commit, ino, nullptr, 0, commit.infos[0].size);
     for (uint64_t i = 0; i < N_EXTENTS; i++) {
         gabion__extent__init(&extents[i]);
         extents[i].offset = extents[i].object_offset = i * 2;
@@ -88,7 +88,7 @@ static void choose_create(struct step *step)
     step->create.name = any_name();
     step->create.ino = single.next_ino++;
     step->create.mode = is_directory ? S_IFDIR : S_IFREG;
-    step->create.presets = is_directory ? &step->presets : NULL;
+    step->create.presets = is_directory ? &step->presets : nullptr;
     step->op.create = &step->create;
 }
 

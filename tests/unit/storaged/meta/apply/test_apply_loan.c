@@ -210,7 +210,7 @@ START_TEST(a_borrowed_object_has_a_row_only_while_it_is_used)
     run_on_loan(GABION__OP__BODY_REFUSE_OBJECTS, loan);
     ck_assert_uint_eq(verdict(loan), OBJECT_HEALTHY);
     ck_assert_int_eq(n_rows("repair"), 0);
-    ck_assert_int_eq(meta_read_objects(f.reader, NULL, 1, &listed, &n), 0);
+    ck_assert_int_eq(meta_read_objects(f.reader, nullptr, 1, &listed, &n), 0);
     ck_assert_uint_eq(n, 0);
 
     ck_assert_int_eq(meta_fixture_set_size(&f, file, 0), 0);
@@ -330,7 +330,7 @@ START_TEST(a_malformed_clone_is_invalid)
     clone.body.offset++;
     clone.body.length--;
     ck_assert_int_eq(validate(&clone), -EINVAL);
-    clone.borrowed.content = NULL;
+    clone.borrowed.content = nullptr;
     ck_assert_int_eq(validate(&clone), -EINVAL);
 
     object_id_set_realm(&of_another_realm.object, 3);

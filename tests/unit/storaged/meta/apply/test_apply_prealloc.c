@@ -47,7 +47,7 @@ static int commit_preallocation(uint64_t from, uint64_t to)
     range.offset = from;
     range.length = to - from;
     meta_commit_init(&c, &f, 0);
-    meta_commit_add(&c, ino, NULL, 0, 0);
+    meta_commit_add(&c, ino, nullptr, 0, 0);
     c.files[0].preallocated = &list;
     c.files[0].n_preallocated = 1;
     return meta_commit_run(&c);
@@ -221,7 +221,7 @@ START_TEST(the_attributes_of_another_shard_keep_the_ranges)
     ck_assert_uint_eq(copy.preallocated.from, 1);
     ck_assert_uint_eq(copy.preallocated.to, 20);
     ck_assert(copy.preallocated.has_gaps);
-    gabion__attr__free_unpacked(attr, NULL);
+    gabion__attr__free_unpacked(attr, nullptr);
 }
 END_TEST
 

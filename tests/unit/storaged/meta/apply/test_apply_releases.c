@@ -115,7 +115,7 @@ static uint32_t shard_of(void *context, uint64_t ino)
 
 static struct replica *home(uint64_t ino)
 {
-    return &w.shards[shard_of(NULL, ino)];
+    return &w.shards[shard_of(nullptr, ino)];
 }
 
 static struct apply_results apply_ops(struct replica *shard,
@@ -228,7 +228,7 @@ static Gabion__TxnReply *serve(const Gabion__TxnRequest *request)
     struct replica *shard = &w.shards[request->shard];
     Gabion__TxnReply applied;
     Gabion__Op *ops[TXN_BATCH_OPS_MAX] = { request->op };
-    Gabion__TxnReply *reply = NULL;
+    Gabion__TxnReply *reply = nullptr;
     struct apply_results results;
 
     if (request->body_case != GABION__TXN_REQUEST__BODY_OP) {
@@ -260,8 +260,8 @@ static void deliver(uint32_t n)
         w.calls[i] = w.calls[--w.n_calls];
         txn_coordinator_reply(call.from->coordinator, w.now_ms, call.tag, 0,
                               reply);
-        gabion__txn_reply__free_unpacked(reply, NULL);
-        gabion__txn_request__free_unpacked(call.request, NULL);
+        gabion__txn_reply__free_unpacked(reply, nullptr);
+        gabion__txn_request__free_unpacked(call.request, nullptr);
     }
 }
 
@@ -271,7 +271,8 @@ static void open_shard(const char *directory, uint32_t number)
                                           .answer = on_answer,
                                           .list = on_list,
                                           .shard_of = shard_of };
-    const struct meta_observer observer = { on_read, on_change, on_done, NULL };
+    const struct meta_observer observer = { on_read, on_change, on_done,
+                                            nullptr };
     const struct meta_shard_id id = { number, number * SHARD_SLOTS,
                                       (number + 1) * SHARD_SLOTS - 1 };
     Gabion__ReserveInodes reserve = GABION__RESERVE_INODES__INIT;
@@ -280,8 +281,9 @@ static void open_shard(const char *directory, uint32_t number)
     struct replica *shard = &w.shards[number];
 
     (void)snprintf(shard->path, sizeof shard->path, "%s/%u", directory, number);
-    ck_assert_int_eq(meta_db_create(shard->path, 1, &id, 1, NULL, NULL), 0);
-    ck_assert_int_eq(meta_db_open(shard->path, 1, &id, &shard->db, NULL), 0);
+    ck_assert_int_eq(meta_db_create(shard->path, 1, &id, 1, nullptr, nullptr),
+                     0);
+    ck_assert_int_eq(meta_db_open(shard->path, 1, &id, &shard->db, nullptr), 0);
     migrate.feature_level = w.level;
     run(shard, 0, BODY(MIGRATE), &migrate);
     ck_assert_uint_eq(meta_db_feature_level(shard->db), w.level);
@@ -310,7 +312,7 @@ static void note_digest(struct replica *shard)
     uint64_t value;
 
     ck_assert_int_eq(meta_digest_new(shard->db, &digest), 0);
-    ck_assert_int_eq(meta_digest_compute(digest, never, NULL, &value), 0);
+    ck_assert_int_eq(meta_digest_compute(digest, never, nullptr, &value), 0);
     meta_digest_free(digest);
     note(value);
 }
@@ -337,11 +339,11 @@ static void send_request(void)
     if (w.n_ops > 0) {
         ck_assert_int_eq(
             txn_coordinator_start(home(op_home(w.request[0]))->coordinator,
-                                  w.now_ms, w.request, w.n_ops, 0, NULL),
+                                  w.now_ms, w.request, w.n_ops, 0, nullptr),
             0);
     }
     while (w.n_ops > 0) {
-        gabion__op__free_unpacked(w.request[--w.n_ops], NULL);
+        gabion__op__free_unpacked(w.request[--w.n_ops], nullptr);
     }
 }
 
@@ -368,11 +370,11 @@ static void submit(Gabion__Op__BodyCase which,
     }
     cross.type = subject.type;
     op.cross_shard =
-        w.level >= FEATURE_LEVEL_WHOLE_FILES && one_in(2) ? &cross : NULL;
-    if (validate_op(&op, NULL) != 0) {
-        op.cross_shard = NULL;
+        w.level >= FEATURE_LEVEL_WHOLE_FILES && one_in(2) ? &cross : nullptr;
+    if (validate_op(&op, nullptr) != 0) {
+        op.cross_shard = nullptr;
     }
-    if (validate_op(&op, NULL) != 0 || apply_feature_level(&op) > w.level) {
+    if (validate_op(&op, nullptr) != 0 || apply_feature_level(&op) > w.level) {
         return;
     }
     if (w.n_ops > 0 && home(op_home(&op)) != home(op_home(w.request[0]))) {
@@ -380,7 +382,7 @@ static void submit(Gabion__Op__BodyCase which,
     }
     op.session = w.n_ops > 0 ? w.request[0]->session : op.session;
     w.request[w.n_ops++] = meta_reply_copy(&op.base);
-    if (op.cross_shard == NULL || w.n_ops == REQUEST_MAX) {
+    if (op.cross_shard == nullptr || w.n_ops == REQUEST_MAX) {
         send_request();
     }
 }
@@ -438,7 +440,7 @@ static void do_create(void)
     op.mode = types[pick(6)];
     op.mode |= pick(07777);
     op.ino =
-        new_ino(S_ISDIR(op.mode) ? pick(SHARDS) : shard_of(NULL, op.parent));
+        new_ino(S_ISDIR(op.mode) ? pick(SHARDS) : shard_of(nullptr, op.parent));
     op.uid = op.gid = pick(3);
     op.rdev = pick(3);
     op.exclusive = one_in(2);
@@ -530,7 +532,7 @@ static void do_publish(void)
     Gabion__Publish op = GABION__PUBLISH__INIT;
 
     retention.hold = GABION__LEGAL_HOLD__LEGAL_HOLD_ON;
-    properties.retention = one_in(6) ? &retention : NULL;
+    properties.retention = one_in(6) ? &retention : nullptr;
     properties.uid = pick(3);
     properties.annotation = to.name;
     op.parent = to.parent;
@@ -538,7 +540,7 @@ static void do_publish(void)
     op.condition = &condition;
     op.properties = &properties;
     if (one_in(4)) {
-        op.ino = new_ino(shard_of(NULL, to.parent));
+        op.ino = new_ino(shard_of(nullptr, to.parent));
     } else if (one_in(4)) {
         op.source = GABION__PUBLISH_SOURCE__PUBLISH_DRAFT;
         op.ino = draft.ino = new_ino(pick(SHARDS));
@@ -546,7 +548,7 @@ static void do_publish(void)
     } else {
         op.source = GABION__PUBLISH_SOURCE__PUBLISH_LINKED;
         op.ino = from.ino;
-        op.properties = one_in(2) ? &properties : NULL;
+        op.properties = one_in(2) ? &properties : nullptr;
         op.arrives = one_in(2);
         if (one_in(2)) {
             op.from_parent = from.parent;

@@ -35,22 +35,22 @@ static const char *table_name(enum slot_table table)
  * caller frees it with sqlite3_free(). */
 static char *dump_slot(struct meta_fixture *f)
 {
-    sqlite3_str *text = sqlite3_str_new(NULL);
+    sqlite3_str *text = sqlite3_str_new(nullptr);
 
     for (unsigned i = 0; i < SLOT_TABLES; i++) {
         char *query = sqlite3_mprintf(
             "SELECT * FROM %s WHERE %s >> 53 = %u ORDER BY %s", table_name(i),
-            strstr(table_name(i), "dentry") != NULL ? "parent"
-            : i == SLOT_TABLE_USAGE                 ? "base"
-            : i == SLOT_TABLE_USAGE_IN              ? "directory"
-                                                    : "ino",
+            strstr(table_name(i), "dentry") != nullptr ? "parent"
+            : i == SLOT_TABLE_USAGE                    ? "base"
+            : i == SLOT_TABLE_USAGE_IN                 ? "directory"
+                                                       : "ino",
             SLOT,
-            strstr(table_name(i), "old_") != NULL ? "2, 4, 5"
-            : i == SLOT_TABLE_INLINE_DATA         ? "2, 3"
-                                                  : "1, 2");
-        sqlite3_stmt *rows = NULL;
+            strstr(table_name(i), "old_") != nullptr ? "2, 4, 5"
+            : i == SLOT_TABLE_INLINE_DATA            ? "2, 3"
+                                                     : "1, 2");
+        sqlite3_stmt *rows = nullptr;
 
-        (void)sqlite3_prepare_v2(f->sqlite, query, -1, &rows, NULL);
+        (void)sqlite3_prepare_v2(f->sqlite, query, -1, &rows, nullptr);
         ck_assert_ptr_nonnull(rows);
         while (sqlite3_step(rows) == SQLITE_ROW) {
             for (int j = 0; j < sqlite3_column_count(rows); j++) {
@@ -71,7 +71,7 @@ static char *dump_slot(struct meta_fixture *f)
 static void check_same(char *expected, char *found)
 {
     ck_assert_ptr_nonnull(expected);
-    ck_assert(found != NULL && strcmp(expected, found) == 0);
+    ck_assert(found != nullptr && strcmp(expected, found) == 0);
     sqlite3_free(expected);
     sqlite3_free(found);
 }
@@ -86,19 +86,19 @@ START_TEST(every_table_moves_or_is_known_to_stay)
         " session gone_session result orphan cluster_map txn intent lock"
         " tombstone mark inline_upgrade hold kept catalog history epoch "
         "epoch_realm prune old_run ";
-    sqlite3_stmt *names = NULL;
+    sqlite3_stmt *names = nullptr;
 
     (void)sqlite3_prepare_v2(
         first->sqlite,
         "SELECT name, ' ' || name || ' ' FROM sqlite_schema"
         " WHERE type = 'table' AND name NOT LIKE 'sqlite%'",
-        -1, &names, NULL);
+        -1, &names, nullptr);
     ck_assert_ptr_nonnull(names);
     while (sqlite3_step(names) == SQLITE_ROW) {
         const char *name = (const char *)sqlite3_column_text(names, 0);
         bool is_known =
             strstr(staying, (const char *)sqlite3_column_text(names, 1)) !=
-            NULL;
+            nullptr;
 
         for (unsigned i = 0; i < SLOT_TABLES; i++) {
             is_known = is_known || strcmp(name, table_name(i)) == 0;
@@ -126,13 +126,13 @@ END_TEST
 START_TEST(target_gets_the_rows_that_the_source_had_last)
 {
     static const unsigned crash_every[] = { CALLS_MAX, 11, 13, 17 };
-    char *expected = NULL;
+    char *expected = nullptr;
 
     begin_move(0, 1);
     for (unsigned i = 1; !is_in(0, PHASE(IDLE)); i++) {
         ck_assert_uint_lt(i, CALLS_MAX);
         serve_call(i % crash_every[_i] != 0);
-        if (expected == NULL && is_in(0, PHASE(FROZEN))) {
+        if (expected == nullptr && is_in(0, PHASE(FROZEN))) {
             expected = dump_slot(first);
         } else if (i < 300) {
             change(i + (unsigned)_i);
@@ -149,7 +149,7 @@ END_TEST
  */
 START_TEST(stored_cursors_keep_their_meaning_with_more_tables)
 {
-    Gabion__SlotState *state = NULL;
+    Gabion__SlotState *state = nullptr;
 
     for (uint32_t table = 0; table < 20; table++) {
         uint32_t cursor = slot_table_to_cursor(table);
@@ -161,7 +161,7 @@ START_TEST(stored_cursors_keep_their_meaning_with_more_tables)
     run_until(0, PHASE(DRAINING));
     ck_assert_int_eq(meta_slots_read_state(&shards[1].db->writer, &state), 0);
     ck_assert_uint_eq(state->cursor->table, 12);
-    gabion__slot_state__free_unpacked(state, NULL);
+    gabion__slot_state__free_unpacked(state, nullptr);
     run_until(0, PHASE(IDLE));
 }
 END_TEST
@@ -294,13 +294,13 @@ START_TEST(a_removed_directory_has_no_parent_in_its_new_shard)
     ck_assert_int_eq(get_attr_error(&shards[1], request.parent), 0);
     ck_assert_int_eq(meta_read_lookup(shards[1].reader, &request, &reply), 0);
     ck_assert_int_eq(reply->error, ENOENT);
-    gabion__attr_reply__free_unpacked(reply, NULL);
+    gabion__attr_reply__free_unpacked(reply, nullptr);
 }
 END_TEST
 
 static uint64_t digest_slot(struct meta_fixture *f, uint64_t snapshot)
 {
-    const struct digest_view view = { f->reader, snapshot, NULL };
+    const struct digest_view view = { f->reader, snapshot, nullptr };
     uint64_t sum = 0;
 
     for (uint64_t ino = directory; ino < first->next_ino; ino++) {
@@ -424,7 +424,7 @@ START_TEST(malformed_steps_change_nothing)
             ->error,
         EINVAL);
     row.n_integer = 0;
-    ck_assert_int_eq(validate_move_slots(&op, NULL), -EINVAL);
+    ck_assert_int_eq(validate_move_slots(&op, nullptr), -EINVAL);
     run_until(0, PHASE(IDLE));
 }
 END_TEST

@@ -50,7 +50,8 @@ START_TEST(slot_is_served_by_at_most_one_shard)
     run_until(0, PHASE(DRAINING));
     ck_assert_int_eq(get_attr_error(first, files[0]), 0);
     ck_assert_int_eq(get_attr_error(&shards[1], files[0]), ERR_SLOT_MOVED);
-    ck_assert_int_eq(meta_check(shards[1].db, NULL, NULL, &findings), -EBUSY);
+    ck_assert_int_eq(meta_check(shards[1].db, nullptr, nullptr, &findings),
+                     -EBUSY);
     run_until(0, PHASE(FROZEN));
     ck_assert_int_eq(get_attr_error(first, files[0]), EINPROGRESS);
     ck_assert_int_eq(meta_fixture_set_size(first, files[0], 1), EINPROGRESS);

@@ -126,12 +126,12 @@ static const struct {
     unsigned kind;
     bool holds;
 } conditions[] = {
-    { "a", 0, 0, NULL, 0, true },     { "none", 0, 0, NULL, 0, true },
-    { "a", 0, 0, NULL, 1, false },    { "none", 0, 0, NULL, 1, true },
-    { "a", 2, 0, NULL, 2, true },     { "a", 2, 1, "new", 2, true },
-    { "a", 3, 1, NULL, 2, false },    { "a", 2, 2, NULL, 2, false },
-    { "a", 2, 1, "", 2, false },      { "a", 2, 1, "newer", 2, false },
-    { "none", 2, 0, NULL, 2, false },
+    { "a", 0, 0, nullptr, 0, true },     { "none", 0, 0, nullptr, 0, true },
+    { "a", 0, 0, nullptr, 1, false },    { "none", 0, 0, nullptr, 1, true },
+    { "a", 2, 0, nullptr, 2, true },     { "a", 2, 1, "new", 2, true },
+    { "a", 3, 1, nullptr, 2, false },    { "a", 2, 2, nullptr, 2, false },
+    { "a", 2, 1, "", 2, false },         { "a", 2, 1, "newer", 2, false },
+    { "none", 2, 0, nullptr, 2, false },
 };
 
 static Gabion__Condition condition_at(int i)
@@ -140,7 +140,7 @@ static Gabion__Condition condition_at(int i)
         whole_condition(conditions[i].ino, conditions[i].content_version);
 
     condition.kind = (Gabion__ConditionKind)conditions[i].kind;
-    if (conditions[i].annotation != NULL) {
+    if (conditions[i].annotation != nullptr) {
         condition.checks_annotation = true;
         condition.annotation = meta_fixture_bytes(conditions[i].annotation);
     }
@@ -159,7 +159,7 @@ START_TEST(publish_obeys_its_condition)
         ck_assert_uint_eq(meta_fixture_resolve(&f, "a"), 2);
         ck_assert_int_eq(meta_fixture_query(&f, "SELECT count(*) FROM object"),
                          1);
-        publish.body.condition = NULL; /* the objects can still be used */
+        publish.body.condition = nullptr; /* the objects can still be used */
         ck_assert_int_eq(publish_run(&publish), 0);
     }
     ck_assert_uint_eq(meta_fixture_resolve(&f, conditions[_i].name),
@@ -188,10 +188,10 @@ START_TEST(a_directory_is_not_replaced)
 
     publish_init(&publish, "d");
     ck_assert_int_eq(publish_run(&publish), EISDIR);
-    ck_assert_int_eq(whole_remove("d", false, NULL), EISDIR);
+    ck_assert_int_eq(whole_remove("d", false, nullptr), EISDIR);
     publish.body.parent = directory;
     f.held_open = true;
-    ck_assert_int_eq(whole_remove("d", true, NULL), 0);
+    ck_assert_int_eq(whole_remove("d", true, nullptr), 0);
     ck_assert_int_eq(publish_run(&publish), ENOENT);
 }
 END_TEST
@@ -296,7 +296,7 @@ START_TEST(a_removed_file_is_not_revived)
     publish_init_existing(&publish, "a", DRAFT, ino);
     ck_assert_int_eq(publish_run(&publish), 0);
     f.held_open = true;
-    ck_assert_int_eq(whole_remove("a", false, NULL), 0);
+    ck_assert_int_eq(whole_remove("a", false, nullptr), 0);
     ck_assert_int_eq(publish_run(&publish), EEXIST);
     publish_init_existing(&publish, "a", LINKED, ino);
     ck_assert_int_eq(publish_run(&publish), EIDRM);
@@ -504,7 +504,7 @@ START_TEST(a_lease_of_another_session_blocks_the_ops)
     ck_assert_int_eq(publish_run(&publish), EINPROGRESS);
     ck_assert_uint_eq(f.results.results[0]->leased, lease.ino);
     ck_assert_int_eq(whole_annotate(lease.ino, "", "x"), EINPROGRESS);
-    ck_assert_int_eq(whole_remove("d", true, NULL), EINPROGRESS);
+    ck_assert_int_eq(whole_remove("d", true, nullptr), EINPROGRESS);
 }
 END_TEST
 
@@ -567,14 +567,15 @@ START_TEST(the_consistency_check_covers_the_new_table)
 
     meta_fixture_reach_floor(&f);
     (void)whole_file("a");
-    ck_assert_int_eq(sqlite3_exec(f.sqlite, damage[_i], NULL, NULL, NULL),
-                     SQLITE_OK);
-    ck_assert_int_eq(meta_check(f.db, NULL, NULL, &findings), 0);
+    ck_assert_int_eq(
+        sqlite3_exec(f.sqlite, damage[_i], nullptr, nullptr, nullptr),
+        SQLITE_OK);
+    ck_assert_int_eq(meta_check(f.db, nullptr, nullptr, &findings), 0);
     ck_assert_uint_eq(findings.n, 1);
     meta_findings_clear(&findings);
-    ck_assert_int_eq(
-        sqlite3_exec(f.sqlite, "DELETE FROM inode_extra", NULL, NULL, NULL),
-        SQLITE_OK);
+    ck_assert_int_eq(sqlite3_exec(f.sqlite, "DELETE FROM inode_extra", nullptr,
+                                  nullptr, nullptr),
+                     SQLITE_OK);
 }
 END_TEST
 

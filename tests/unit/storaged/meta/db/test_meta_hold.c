@@ -234,7 +234,7 @@ static uint64_t n_lost(void)
     ck_assert_int_eq(meta_read_stats(f.reader, &stats), 0);
     n = stats->n_lost;
     ck_assert((n > 0) == (stats->margin < 0));
-    gabion__shard_stats_reply__free_unpacked(stats, NULL);
+    gabion__shard_stats_reply__free_unpacked(stats, nullptr);
     return n;
 }
 
@@ -258,10 +258,10 @@ START_TEST(a_kept_object_is_repaired_but_its_loss_is_no_damage)
     ck_assert_int_eq(meta_fixture_set_size(&f, file, 0), 0);
     ck_assert_uint_eq(n_lost(), 0);
     ck_assert_int_eq(
-        meta_read_repairs(f.reader, INT64_MAX, NULL, 1, &object, &n), 0);
+        meta_read_repairs(f.reader, INT64_MAX, nullptr, 1, &object, &n), 0);
     ck_assert(n == 1 && object.is_live);
     ck_assert_int_eq(
-        meta_read_used_objects(f.reader, false, NULL, 1, &object, &n), 0);
+        meta_read_used_objects(f.reader, false, nullptr, 1, &object, &n), 0);
     ck_assert_uint_eq(n, 0);
 }
 END_TEST

@@ -68,7 +68,7 @@ static void check_bytes(uint64_t ino, const uint8_t *model, size_t size)
         ck_assert_uint_eq(extent->data.len, extent->length);
         memcpy(bytes + extent->offset, extent->data.data, extent->length);
     }
-    gabion__get_layout_reply__free_unpacked(layout, NULL);
+    gabion__get_layout_reply__free_unpacked(layout, nullptr);
     ck_assert_mem_eq(bytes, model, size);
 }
 
@@ -197,7 +197,7 @@ static void set_xattr(uint64_t ino, size_t size)
     ck_assert_int_eq(reply->error, 0);
     ck_assert_uint_eq(reply->value.len, size);
     ck_assert(size == 0 || memcmp(reply->value.data, value, size) == 0);
-    gabion__get_xattr_reply__free_unpacked(reply, NULL);
+    gabion__get_xattr_reply__free_unpacked(reply, nullptr);
 }
 
 static int64_t count_long_values(void)

@@ -164,7 +164,7 @@ static void load_release_dump(const char *path)
 {
     static char dump[65536];
     FILE *file = fopen(TEST_SOURCE_DIR "/data/shard-format-9.sql", "re");
-    sqlite3 *handle = NULL;
+    sqlite3 *handle = nullptr;
     size_t size;
 
     ck_assert_ptr_nonnull(file);
@@ -173,14 +173,15 @@ static void load_release_dump(const char *path)
     ck_assert_int_eq(fclose(file), 0);
     dump[size] = '\0';
     ck_assert_int_eq(sqlite3_open(path, &handle), SQLITE_OK);
-    ck_assert_int_eq(sqlite3_exec(handle, dump, NULL, NULL, NULL), SQLITE_OK);
+    ck_assert_int_eq(sqlite3_exec(handle, dump, nullptr, nullptr, nullptr),
+                     SQLITE_OK);
     ck_assert_int_eq(sqlite3_close(handle), SQLITE_OK);
 }
 
 static struct meta_db *open_database(const char *path)
 {
     struct errmsg msg = { "" };
-    struct meta_db *db = NULL;
+    struct meta_db *db = nullptr;
     struct meta_shard_id id;
     uint64_t cluster = 0;
 

@@ -52,7 +52,7 @@ static void apply_lazily(const char *sql)
     struct apply_results results;
 
     ck_assert_int_eq(meta_db_begin(f.db), 0);
-    ck_assert_int_eq(sql != NULL ? meta_sql_exec(&f.db->writer, sql) : 0, 0);
+    ck_assert_int_eq(sql != nullptr ? meta_sql_exec(&f.db->writer, sql) : 0, 0);
     ck_assert_int_eq(apply_entry(f.db, n_applied + 1, &batch, &results), 0);
     ck_assert_int_eq(meta_db_commit_lazily(f.db), 0);
     n_applied++;
@@ -66,7 +66,7 @@ static uint64_t n_committed(void)
 static void defer_some(void)
 {
     for (int i = 0; i < 20; i++) {
-        apply_lazily(NULL);
+        apply_lazily(nullptr);
     }
     ck_assert_uint_lt(n_committed(), n_applied - 10);
     ck_assert_int_gt(meta_db_flush_due_ms(f.db), now_ms);
@@ -74,7 +74,7 @@ static void defer_some(void)
 
 static int open_reader(struct meta_db *db)
 {
-    struct meta_reader *reader = NULL;
+    struct meta_reader *reader = nullptr;
     int rc = meta_reader_open(db, &reader);
 
     meta_reader_close(reader);
@@ -83,7 +83,7 @@ static int open_reader(struct meta_db *db)
 
 static int take_digest(struct meta_db *db)
 {
-    struct meta_digest *digest = NULL;
+    struct meta_digest *digest = nullptr;
     int rc = meta_digest_new(db, &digest);
 
     meta_digest_free(digest);
@@ -118,8 +118,8 @@ START_TEST(nothing_is_deferred_while_there_are_readers)
 {
     for (int i = 0; i < 20; i++) {
         ck_assert_int_eq(meta_db_flush(f.db), 0);
-        apply_lazily(NULL);
-        apply_lazily(NULL);
+        apply_lazily(nullptr);
+        apply_lazily(nullptr);
         ck_assert_uint_eq(n_committed(), n_applied);
     }
 }
@@ -129,7 +129,7 @@ START_TEST(a_deferral_is_limited_in_time)
 {
     defer_some();
     now_ms = meta_db_flush_due_ms(f.db);
-    apply_lazily(NULL);
+    apply_lazily(nullptr);
     ck_assert_uint_eq(n_committed(), n_applied);
 }
 END_TEST
@@ -167,9 +167,9 @@ static int refuse_commit(void *context)
 START_TEST(a_failed_flush_is_not_forgotten)
 {
     defer_some();
-    (void)sqlite3_commit_hook(f.db->writer.handle, refuse_commit, NULL);
+    (void)sqlite3_commit_hook(f.db->writer.handle, refuse_commit, nullptr);
     ck_assert_int_eq(meta_db_flush(f.db), -EREMCHG);
-    (void)sqlite3_commit_hook(f.db->writer.handle, NULL, NULL);
+    (void)sqlite3_commit_hook(f.db->writer.handle, nullptr, nullptr);
     ck_assert_int_eq(meta_db_sync(f.db), -EREMCHG);
     ck_assert_int_eq(meta_db_begin(f.db), -EIO);
 }
@@ -227,7 +227,7 @@ START_TEST(a_failed_search_for_rare_rows_is_reported)
     meta_inode_begin_merge(f.db);
     sqlite3_progress_handler(f.db->writer.handle, 1, interrupt_once, &n_calls);
     ck_assert_int_eq(meta_inode_get(f.db, 12345, &inode), -EIO);
-    sqlite3_progress_handler(f.db->writer.handle, 0, NULL, NULL);
+    sqlite3_progress_handler(f.db->writer.handle, 0, nullptr, nullptr);
     meta_inode_abort_merge(f.db);
     meta_db_rollback(f.db);
 }
@@ -236,7 +236,7 @@ END_TEST
 static void *apply_until_stopped(void *context)
 {
     while (!is_stopping) {
-        apply_lazily(NULL);
+        apply_lazily(nullptr);
     }
     return context;
 }
@@ -247,8 +247,8 @@ START_TEST(a_reader_beside_a_busy_writer_sees_all_that_has_ended)
 
     now_ms = 0;
     is_stopping = false;
-    ck_assert_int_eq(pthread_create(&writer, NULL, apply_until_stopped, NULL),
-                     0);
+    ck_assert_int_eq(
+        pthread_create(&writer, nullptr, apply_until_stopped, nullptr), 0);
     for (int i = 0; i < 100; i++) {
         uint64_t ended = n_applied + 10;
 
@@ -260,7 +260,7 @@ START_TEST(a_reader_beside_a_busy_writer_sees_all_that_has_ended)
         ck_assert_uint_ge(n_committed(), ended);
     }
     is_stopping = true;
-    ck_assert_int_eq(pthread_join(writer, NULL), 0);
+    ck_assert_int_eq(pthread_join(writer, nullptr), 0);
 }
 END_TEST
 

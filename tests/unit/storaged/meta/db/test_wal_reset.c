@@ -35,7 +35,7 @@ int wrap_checkpoint(sqlite3 *handle,
 {
     int code;
 
-    if (db != NULL && pthread_mutex_trylock(&db->writer_lock) == 0) {
+    if (db != nullptr && pthread_mutex_trylock(&db->writer_lock) == 0) {
         (void)pthread_mutex_unlock(&db->writer_lock);
         ck_assert_msg(!is_copied, "a writer could reset the log now");
         n_concurrent++;
@@ -57,13 +57,13 @@ START_TEST(no_checkpoint_of_a_copied_log_runs_beside_the_writer)
 {
     const struct meta_shard_id id = { 0, 0, 0 };
     char directory[] = "/tmp/gabion-reset-XXXXXX";
-    struct meta_db *opened = NULL;
+    struct meta_db *opened = nullptr;
     struct errmsg msg = { "" };
     char path[64];
 
     ck_assert_ptr_nonnull(mkdtemp(directory));
     (void)snprintf(path, sizeof path, "%s/db", directory);
-    ck_assert_int_eq(meta_db_create(path, 1, &id, 1, NULL, &msg), 0);
+    ck_assert_int_eq(meta_db_create(path, 1, &id, 1, nullptr, &msg), 0);
     ck_assert_int_eq(meta_db_open(path, 1, &id, &opened, &msg), 0);
     db = opened;
     n_concurrent = 0;
@@ -76,7 +76,7 @@ START_TEST(no_checkpoint_of_a_copied_log_runs_beside_the_writer)
         ck_assert_int_eq(meta_db_checkpoint(db), 0);
         ck_assert_uint_eq(n_concurrent, round); /* the bulk does not block */
     }
-    db = NULL;
+    db = nullptr;
     meta_db_close(opened);
     meta_create_remove(path);
     ck_assert_int_eq(remove(directory), 0);

@@ -43,8 +43,8 @@ static void set_up(void)
 
 static void tear_down(void)
 {
-    gabion__read_feed_reply__free_unpacked(page, NULL);
-    page = NULL;
+    gabion__read_feed_reply__free_unpacked(page, nullptr);
+    page = nullptr;
     meta_fixture_check_and_close(&f);
 }
 
@@ -55,7 +55,7 @@ static void read_page(uint32_t realm, uint64_t offset)
 
     from.epoch = EPOCH;
     from.offset = offset;
-    gabion__read_feed_reply__free_unpacked(page, NULL);
+    gabion__read_feed_reply__free_unpacked(page, nullptr);
     page = wire_new(&gabion__read_feed_reply__descriptor);
     ck_assert_int_eq(feed_read_page(f.reader, &scope, &from, page), 0);
 }
@@ -76,7 +76,7 @@ static bool learns_name(uint32_t realm, uint64_t ino)
     request.n_name = 1;
     ck_assert_int_eq(feed_read_names(f.reader, &scope, &request, reply), 0);
     learns = reply->name[0]->name.len > 0;
-    gabion__read_feed_names_reply__free_unpacked(reply, NULL);
+    gabion__read_feed_names_reply__free_unpacked(reply, nullptr);
     return learns;
 }
 
@@ -182,7 +182,7 @@ static Gabion__FeedRecord *add_record(Gabion__FeedRow *row,
 
 START_TEST(a_commit_precedes_a_later_link_in_another_shard)
 {
-    Gabion__FeedRow *row = gabion__feed_row__unpack(NULL, 0, NULL);
+    Gabion__FeedRow *row = gabion__feed_row__unpack(nullptr, 0, nullptr);
     Gabion__FeedRecord *link;
 
     ck_assert_ptr_nonnull(row);
@@ -197,7 +197,7 @@ START_TEST(a_commit_precedes_a_later_link_in_another_shard)
     ck_assert_uint_eq(row->record[0]->name.len, 0);
     ck_assert(wire_is_text(&row->record[1]->name, "old"));
     ck_assert_ptr_eq(row->record[2], link);
-    gabion__feed_row__free_unpacked(row, NULL);
+    gabion__feed_row__free_unpacked(row, nullptr);
 }
 END_TEST
 
@@ -239,8 +239,8 @@ static void expect_across_move(uint64_t ino,
     name = &target->name[0]->name;
     ck_assert_msg(wire_is_text(name, expected), "the name is %.*s",
                   (int)name->len, (const char *)name->data);
-    gabion__read_feed_names_reply__free_unpacked(source, NULL);
-    gabion__read_feed_names_reply__free_unpacked(target, NULL);
+    gabion__read_feed_names_reply__free_unpacked(source, nullptr);
+    gabion__read_feed_names_reply__free_unpacked(target, nullptr);
 }
 
 START_TEST(the_name_of_an_arrival_survives_a_move_of_slots)

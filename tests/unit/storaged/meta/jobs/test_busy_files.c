@@ -91,7 +91,7 @@ int main(void)
     Suite *suite = suite_create("busy_files");
     TCase *tcase = tcase_create("busy_files");
 
-    tcase_add_checked_fixture(tcase, NULL, teardown);
+    tcase_add_checked_fixture(tcase, nullptr, teardown);
     tcase_add_test(tcase, only_the_growth_is_due_once_per_period);
     tcase_add_test(tcase, a_file_that_is_only_overwritten_has_no_growth_due);
     tcase_add_test(tcase, a_truncated_file_is_due_from_its_start);

@@ -26,7 +26,7 @@ static void set_policy(uint64_t ino, uint32_t policy)
     body.policy = policy;
     box.op.body_case = GABION__OP__BODY_SET_ATTR;
     box.op.set_attr = &body;
-    ck_assert_int_eq(fixture_submit_op(&box, NULL), 0);
+    ck_assert_int_eq(fixture_submit_op(&box, nullptr), 0);
 }
 
 static void append_batch(uint64_t ino)

@@ -69,9 +69,9 @@ static int count_losable(void)
     heal_margins_report(margins, f.reader, scene.map, reply);
     ck_assert_uint_eq(reply->n_margin_group, 1);
     scene_assess();
-    gabion__margin_group__free_unpacked(reply->margin_group[0], NULL);
+    gabion__margin_group__free_unpacked(reply->margin_group[0], nullptr);
     free(reply->margin_group);
-    reply->margin_group = NULL;
+    reply->margin_group = nullptr;
     reply->n_margin_group = 0;
     ck_assert_uint_eq(scene.repair.n_unchecked_shards, 0);
     return health_count_losable_blocks(&scene.repair);

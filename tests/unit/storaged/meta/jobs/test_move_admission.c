@@ -199,7 +199,7 @@ int main(void)
     Suite *suite = suite_create("move_admission");
     TCase *tcase = tcase_create("move_admission");
 
-    tcase_add_checked_fixture(tcase, NULL, teardown);
+    tcase_add_checked_fixture(tcase, nullptr, teardown);
     tcase_add_loop_test(tcase, a_move_is_admitted_by_its_net_effect, 0,
                         sizeof rows / sizeof *rows);
     tcase_add_test(tcase, a_move_that_costs_stops_when_others_take_its_room);

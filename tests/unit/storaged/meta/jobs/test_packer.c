@@ -50,9 +50,9 @@ static struct disk_scheduler scheduler;
 /* The scheduler's clock: on the rewriter's thread, around each stripe. */
 static int64_t hooked_clock(void)
 {
-    void (*run)(void) = atomic_exchange(&while_copying, NULL);
+    void (*run)(void) = atomic_exchange(&while_copying, nullptr);
 
-    if (run != NULL) {
+    if (run != nullptr) {
         run();
     }
     return 0;
@@ -72,8 +72,8 @@ static void restart_with(uint32_t rewrite_after_s,
     ck_assert_int_eq(meta_db_open(fixture.path, cluster, &id, &db, &msg), 0);
     ck_assert_int_eq(meta_db_begin(db), 0);
     ck_assert_int_eq(meta_migrate(db, feature_level), 0);
-    ck_assert(change == NULL ||
-              history_list_change(&db->history, change, NULL) == 0);
+    ck_assert(change == nullptr ||
+              history_list_change(&db->history, change, nullptr) == 0);
     ck_assert_int_eq(meta_db_commit(db), 0);
     meta_db_close(db);
     fixture.map->rewrite_after_s = rewrite_after_s;
@@ -82,7 +82,7 @@ static void restart_with(uint32_t rewrite_after_s,
 
 static void restart(uint32_t rewrite_after_s)
 {
-    restart_with(rewrite_after_s, NULL);
+    restart_with(rewrite_after_s, nullptr);
 }
 
 static void setup(void)
@@ -91,7 +91,7 @@ static void setup(void)
     struct object_copier_config copier = { .scheduler = &scheduler };
 
     snapshot = 0;
-    while_copying = NULL;
+    while_copying = nullptr;
     feature_level = FEATURE_LEVEL_FLOOR;
     fixture_setup();
     mount = mount_open();
@@ -127,7 +127,7 @@ static void write_file(size_t i, size_t size, int64_t ctime_ns)
     box.extent.length = box.file.end = size;
     box.extent.data = (ProtobufCBinaryData){ size, contents[i] };
     box.file.ctime_ns = ctime_ns;
-    ck_assert_int_eq(fixture_submit_op(&box, NULL), 0);
+    ck_assert_int_eq(fixture_submit_op(&box, nullptr), 0);
 }
 
 static uint64_t create(uint64_t parent, size_t number, uint32_t mode)
@@ -139,7 +139,7 @@ static uint64_t create(uint64_t parent, size_t number, uint32_t mode)
     op_create(&box, mount.session, ++mount.sequence, name, mount.next_ino);
     box.body.create.parent = parent;
     box.body.create.mode = mode;
-    ck_assert_int_eq(fixture_submit_op(&box, NULL), 0);
+    ck_assert_int_eq(fixture_submit_op(&box, nullptr), 0);
     return mount.next_ino++;
 }
 
@@ -166,7 +166,7 @@ static void set_policy(size_t i, uint32_t policy)
     set.valid = VALID_POLICY;
     set.policy = policy;
     box.op.set_attr = &set;
-    ck_assert_int_eq(fixture_submit_op(&box, NULL), 0);
+    ck_assert_int_eq(fixture_submit_op(&box, nullptr), 0);
 }
 
 static struct place get_place(size_t i)
@@ -275,7 +275,7 @@ static void store_in_base_format(void)
                      " WHERE d.ino = extent.ino AND d.offset = extent.offset;"
                      "DELETE FROM inline_data;"
                      "INSERT INTO inline_upgrade VALUES (1, 0, 0)",
-                     NULL, NULL, NULL),
+                     nullptr, nullptr, nullptr),
         SQLITE_OK);
     ck_assert_int_eq(sqlite3_close(db), SQLITE_OK);
     fixture_start();
@@ -329,7 +329,7 @@ START_TEST(a_change_during_the_copy_wins)
     while_copying = change_some;
     restart(1);
     (void)wait_for_pack(N_FILES - 1, 0);
-    ck_assert(while_copying == NULL);
+    ck_assert(while_copying == nullptr);
     ck_assert(is_inline(0));
     ck_assert(is_inline(1));
 }
@@ -366,7 +366,7 @@ START_TEST(packed_files_share_an_object_under_a_new_policy)
     write_files();
     restart(1);
     (void)wait_for_pack(0, 0);
-    fixture.copier = NULL; /* no rewriting until all policies are set */
+    fixture.copier = nullptr; /* no rewriting until all policies are set */
     restart(1);
     for (size_t i = 0; i < N_FILES; i++) {
         set_policy(i, policy_pack(1, 1));
@@ -408,7 +408,7 @@ static void write_log(size_t offset, size_t size)
     box.extent.data =
         (ProtobufCBinaryData){ size, (uint8_t *)contents + offset };
     box.file.end = offset + size;
-    ck_assert_int_eq(fixture_submit_op(&box, NULL), 0);
+    ck_assert_int_eq(fixture_submit_op(&box, nullptr), 0);
 }
 
 /* The last extent is written first, so that its bytes stay in its row. */
@@ -539,7 +539,7 @@ START_TEST(a_full_node_removes_files_of_a_snapshot_and_prunes_it)
     change_mode.valid = 1;
     box.op.body_case = GABION__OP__BODY_SET_ATTR;
     box.op.set_attr = &change_mode;
-    ck_assert_int_eq(fixture_submit_op(&box, NULL), -ENOSPC);
+    ck_assert_int_eq(fixture_submit_op(&box, nullptr), -ENOSPC);
     mount_unlink(&mount, "file");
     ck_assert_uint_eq(fixture_stats().snapshot_size, FILE_SIZE);
     change_history(GABION__HISTORY_ACTION__HISTORY_DROP, 1);

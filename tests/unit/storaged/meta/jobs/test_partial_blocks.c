@@ -115,7 +115,7 @@ static uint64_t count_marked(uint64_t *ret_n_lost)
     /* A follower may not have applied the commit yet. */
     n = reply->n_objects > 0 ? reply->n_repair : 1;
     *ret_n_lost = reply->n_lost;
-    protobuf_c_message_free_unpacked(message, NULL);
+    protobuf_c_message_free_unpacked(message, nullptr);
     return n;
 }
 

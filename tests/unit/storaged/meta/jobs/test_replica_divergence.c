@@ -71,7 +71,7 @@ static void write_file(struct mount *mount, uint64_t ino, uint64_t serial)
     struct op_box box;
 
     op_commit(&box, mount->session, ++mount->sequence, ino, &id);
-    ck_assert_int_eq(metadata_world_submit(&world, 0, &box.op, NULL), 0);
+    ck_assert_int_eq(metadata_world_submit(&world, 0, &box.op, nullptr), 0);
 }
 
 /* Create a file with the object of that serial; returns its inode. */
@@ -155,7 +155,7 @@ static struct outcome outcome_of(uint32_t node)
     outcome = (struct outcome){ reply->comparison, reply->index,
                                 reply->state ==
                                     GABION__COMPARE_STATE__COMPARE_EQUAL };
-    protobuf_c_message_free_unpacked(message, NULL);
+    protobuf_c_message_free_unpacked(message, nullptr);
     return outcome;
 }
 
@@ -195,7 +195,7 @@ static void *create_files(void *context)
         (void)snprintf(name, sizeof name, "%u", i);
         (void)mount_create(context, name);
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Followers apply many entries in one transaction, the leader few. */
@@ -205,12 +205,12 @@ START_TEST(intact_replicas_are_equal_under_writes)
     pthread_t writer;
 
     is_over = false;
-    ck_assert_int_eq(pthread_create(&writer, NULL, create_files, &mount), 0);
+    ck_assert_int_eq(pthread_create(&writer, nullptr, create_files, &mount), 0);
     for (int i = 0; i < 5; i++) {
         check_all_equal();
     }
     __atomic_store_n(&is_over, true, __ATOMIC_SEQ_CST);
-    (void)pthread_join(writer, NULL);
+    (void)pthread_join(writer, nullptr);
 }
 END_TEST
 
@@ -255,7 +255,7 @@ START_TEST(replicas_are_compared_without_a_request)
     int64_t deadline_ms = clock_mono_ms() + PATIENCE_MS;
 
     metadata_world_close(&world);
-    metadata_world_init(&world, NULL, 3, 1);
+    metadata_world_init(&world, nullptr, 3, 1);
     world.map->scrub_period_s = 1;
     for (uint32_t node = 1; node <= 3; node++) {
         metadata_world_start(&world, node);

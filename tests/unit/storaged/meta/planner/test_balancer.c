@@ -53,7 +53,7 @@ static void administer(Gabion__AdministerRequest request)
     OK(call_administer(
         TO_LEADER(world.rpc, world.map, .timeout_ms = NODE_WORLD_PATIENCE_MS),
         &request, &reply));
-    protobuf_c_message_free_unpacked(&reply->base, NULL);
+    protobuf_c_message_free_unpacked(&reply->base, nullptr);
 }
 
 static void set_manual(bool is_manual)

@@ -88,8 +88,8 @@ START_TEST(a_node_of_an_older_release_is_not_admitted)
         RPC_CALL(rpc_cluster_announce, &request),
         .deadline_ms = clock_mono_ms() + NODE_WORLD_PATIENCE_MS,
     };
-    ProtobufCMessage *reply = NULL;
-    const char *detail = NULL;
+    ProtobufCMessage *reply = nullptr;
+    const char *detail = nullptr;
 
     gabion__announce_request__init(&request);
     request.cluster = NODE_WORLD_CLUSTER;
@@ -99,7 +99,7 @@ START_TEST(a_node_of_an_older_release_is_not_admitted)
     ck_assert_int_eq(leader_call_run(&call, &reply), 0);
     ck_assert_int_eq(leader_call_error(reply, &detail), EPROTONOSUPPORT);
     ck_assert_ptr_nonnull(strstr(detail, "upgrade the node"));
-    protobuf_c_message_free_unpacked(reply, NULL);
+    protobuf_c_message_free_unpacked(reply, nullptr);
     cluster_map_unref(map);
 }
 END_TEST

@@ -47,15 +47,15 @@ static void rest(void)
 
 static int call_leader(struct leader_call call)
 {
-    ProtobufCMessage *reply = NULL;
+    ProtobufCMessage *reply = nullptr;
     int rc;
 
     call.rpc = world.rpc;
     call.map = map;
     call.deadline_ms = end_ms;
     rc = leader_call_run(&call, &reply);
-    rc = rc != 0 ? rc : -leader_call_error(reply, NULL);
-    protobuf_c_message_free_unpacked(reply, NULL);
+    rc = rc != 0 ? rc : -leader_call_error(reply, nullptr);
+    protobuf_c_message_free_unpacked(reply, nullptr);
     return rc;
 }
 
@@ -80,7 +80,7 @@ static void churn(void)
     request.confines = &confines;
     ck_assert_int_eq(call_leader(call), 0);
     request.id = 0;
-    request.confines = NULL;
+    request.confines = nullptr;
     rc = call_leader(call);
     ck_assert(rc == 0 || rc == -ENOENT); /* it may have been repeated */
 }
@@ -203,7 +203,7 @@ static int change_snapshot(Gabion__ChangeSnapshotRequest *request)
     const struct snapshot_client client = { .rpc = world.rpc, .map = map };
     struct errmsg msg = { "" };
 
-    return snapshot_client_change(&client, request, NULL, &msg);
+    return snapshot_client_change(&client, request, nullptr, &msg);
 }
 
 /* Returns an inode that only a snapshot has. */
@@ -240,20 +240,20 @@ START_TEST(quotas_end_once_their_directories_cannot_return)
                                    .timeout_ms = NODE_WORLD_PATIENCE_MS };
     Gabion__ChangeUsage op = GABION__CHANGE_USAGE__INIT;
     Gabion__Quota quota = GABION__QUOTA__INIT;
-    Gabion__ListQuotasReply *list = NULL;
+    Gabion__ListQuotasReply *list = nullptr;
 
     op.action = GABION__USAGE_ACTION__USAGE_SET_QUOTA;
     op.quota = &quota;
     quota.files_max = 100;
     for (unsigned i = 0; i < 2 * QUOTA_SWEEP_MIN; i++) {
         quota.id = i < 2 ? kept[i] : ABSENT + i;
-        ck_assert_int_eq(usage_client_change(&client, 0, &op, NULL), 0);
+        ck_assert_int_eq(usage_client_change(&client, 0, &op, nullptr), 0);
     }
     ck_assert_int_eq(usage_client_list_quotas(&client, false, &list), 0);
     ck_assert_uint_le(list->n_quota, QUOTA_SWEEP_MIN + 8);
     ck_assert_uint_eq(list->quota[0]->id, kept[0]);
     ck_assert_uint_eq(list->quota[1]->id, kept[1]);
-    gabion__list_quotas_reply__free_unpacked(list, NULL);
+    gabion__list_quotas_reply__free_unpacked(list, nullptr);
 }
 END_TEST
 
@@ -270,7 +270,7 @@ static int add_schedule(uint64_t directory, bool is_mirror)
     schedule.path = path;
     schedule.every_s = 3600;
     schedule.last = 1;
-    schedule.mirror = is_mirror ? &mirror : NULL;
+    schedule.mirror = is_mirror ? &mirror : nullptr;
     gabion__change_snapshot_request__init(&request);
     request.action = GABION__SNAPSHOT_ACTION__SNAPSHOT_SCHEDULE;
     request.schedule = &schedule;

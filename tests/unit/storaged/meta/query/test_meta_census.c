@@ -38,7 +38,7 @@ static int search(uint32_t width_max, struct realm_set *realms)
     int result = 0;
 
     request.width_max = width_max;
-    if (realms != NULL) {
+    if (realms != nullptr) {
         request.realms = (ProtobufCBinaryData){ sizeof *realms, realms->bits };
     }
     while (!has_ended && result == 0) {
@@ -49,10 +49,10 @@ static int search(uint32_t width_max, struct realm_set *realms)
         has_ended = reply->end;
         request.table = reply->table;
         request.from = reply->from;
-        if (realms != NULL) {
+        if (realms != nullptr) {
             memcpy(realms, reply->realms.data, sizeof *realms);
         }
-        gabion__census_reply__free_unpacked(reply, NULL);
+        gabion__census_reply__free_unpacked(reply, nullptr);
     }
     return result;
 }
@@ -74,7 +74,7 @@ START_TEST(realms_are_found_in_every_table_and_slot)
     for (uint32_t realm = 1; realm <= 8; realm++) {
         ck_assert_int_eq(realm_set_has(&realms, realm), realm > 6);
     }
-    ck_assert_int_eq(search(0, NULL), -EINVAL);
+    ck_assert_int_eq(search(0, nullptr), -EINVAL);
 }
 END_TEST
 
@@ -84,8 +84,8 @@ START_TEST(policies_are_found_beyond_the_first_step)
 
     insert("INSERT INTO object(session, serial, k, m) VALUES (1, 1, 1, 2), (1, "
            "2, 2, 1), (1, 3, 2, 4), (1, 4, 4, 1)");
-    ck_assert_int_eq(search(5, NULL), policy_pack(2, 4));
-    ck_assert_int_eq(search(6, NULL), 0);
+    ck_assert_int_eq(search(5, nullptr), policy_pack(2, 4));
+    ck_assert_int_eq(search(6, nullptr), 0);
     ck_assert_int_eq(
         meta_sql_change(
             &f.db->writer,
@@ -93,8 +93,8 @@ START_TEST(policies_are_found_beyond_the_first_step)
             "INSERT INTO inode(ino, policy) SELECT i, (i = ?1) * ?2 FROM n",
             values, 2),
         0);
-    ck_assert_int_eq(search(10, NULL), policy_pack(8, 3));
-    ck_assert_int_eq(search(11, NULL), 0);
+    ck_assert_int_eq(search(10, nullptr), policy_pack(8, 3));
+    ck_assert_int_eq(search(11, nullptr), 0);
 }
 END_TEST
 
@@ -110,7 +110,7 @@ START_TEST(a_search_of_an_older_leader_continues)
     ck_assert_int_eq(meta_read_census(f.reader, &request, &reply), 0);
     ck_assert_uint_eq(reply->policy, policy_pack(2, 4));
     ck_assert(reply->end);
-    gabion__census_reply__free_unpacked(reply, NULL);
+    gabion__census_reply__free_unpacked(reply, nullptr);
 }
 END_TEST
 

@@ -43,9 +43,9 @@ static Gabion__ListByNameReply *list(const Gabion__ListByNameRequest *request)
 {
     Gabion__ListByNameReply *reply;
 
-    ck_assert_int_eq(validate_list_by_name(request, NULL), 0);
+    ck_assert_int_eq(validate_list_by_name(request, nullptr), 0);
     ck_assert_int_eq(meta_read_list_by_name(f.reader, request, &reply), 0);
-    ck_assert_int_eq(validate_list_by_name_reply(request, reply, NULL), 0);
+    ck_assert_int_eq(validate_list_by_name_reply(request, reply, nullptr), 0);
     return reply;
 }
 
@@ -70,7 +70,7 @@ static const char *describe(const Gabion__ListByNameRequest *request)
                     out);
     }
     ck_assert_int_eq(fclose(out), 0);
-    gabion__list_by_name_reply__free_unpacked(reply, NULL);
+    gabion__list_by_name_reply__free_unpacked(reply, nullptr);
     return text;
 }
 
@@ -250,7 +250,7 @@ START_TEST(only_an_existing_directory_is_listed)
 
     ck_assert_str_eq(describe_all(whole_file("a")), "ENOTDIR");
     f.held_open = true;
-    ck_assert_int_eq(whole_remove("d", true, NULL), 0);
+    ck_assert_int_eq(whole_remove("d", true, nullptr), 0);
     ck_assert_str_eq(describe_all(ino), "ENOENT");
 }
 END_TEST
@@ -303,7 +303,7 @@ START_TEST(large_annotations_end_a_reply_early)
     ck_assert(reply->entry[0]->is_annotation_cut);
     ck_assert_mem_eq(reply->entry[2]->annotation.data, "new", 3);
     ck_assert(!reply->entry[2]->is_annotation_cut);
-    gabion__list_by_name_reply__free_unpacked(reply, NULL);
+    gabion__list_by_name_reply__free_unpacked(reply, nullptr);
 }
 END_TEST
 

@@ -49,7 +49,7 @@ static void restart(uint64_t bytes, bool takes_snapshot)
     ck_assert_int_eq(meta_db_begin(db), 0);
     ck_assert_int_eq(meta_migrate(db, FEATURE_LEVEL_MAX), 0);
     ck_assert(!takes_snapshot ||
-              history_list_change(&db->history, &change, NULL) == 0);
+              history_list_change(&db->history, &change, nullptr) == 0);
     ck_assert_int_eq(meta_db_commit(db), 0);
     meta_db_close(db);
     fixture.reserve = RESERVE;
@@ -65,7 +65,7 @@ static int submit(struct mount *mount, Gabion__SetRetention *body)
     box.op.manages_retention = true;
     box.op.body_case = GABION__OP__BODY_SET_RETENTION;
     box.op.set_retention = body;
-    return fixture_submit_op(&box, NULL);
+    return fixture_submit_op(&box, nullptr);
 }
 
 /* With a snapshot if `_i` is 1. */
@@ -81,14 +81,14 @@ START_TEST(locks_leave_only_the_last_reserve)
     retention.hold = GABION__LEGAL_HOLD__LEGAL_HOLD_ON;
     restart(RESERVE / 4, false);
     op_create(&box, mount.session, ++mount.sequence, "b", mount.next_ino);
-    ck_assert_int_eq(fixture_submit_op(&box, NULL), -ENOSPC);
+    ck_assert_int_eq(fixture_submit_op(&box, nullptr), -ENOSPC);
     ck_assert_int_eq(submit(&mount, &body), 0);
 
     restart(RESERVE / 32, _i == 1);
     ck_assert_int_eq(submit(&mount, &body), -ENOSPC);
     retention.hold = GABION__LEGAL_HOLD__LEGAL_HOLD_OFF;
     ck_assert_int_eq(submit(&mount, &body), _i == 1 ? -ENOSPC : 0);
-    body.retention = NULL;
+    body.retention = nullptr;
     body.pin = GABION__PIN_CHANGE__PIN_UNSEAL;
     ck_assert_int_eq(submit(&mount, &body), _i == 1 ? -ENOSPC : 0);
     free_bytes = 0;
@@ -110,7 +110,7 @@ static int lock_file(struct mount *mount,
     box.op.body_case = GABION__OP__BODY_LOCK_FILE;
     box.op.lock_file = &body;
     box.op.is_granted = is_granted;
-    return fixture_submit_op(&box, NULL);
+    return fixture_submit_op(&box, nullptr);
 }
 
 /* A program may take a lock before it removes files. */
@@ -164,7 +164,7 @@ START_TEST(an_empty_commit_needs_no_room)
         box.op.body_case = GABION__OP__BODY_COMMIT_WRITES;
         box.op.commit_writes = &body;
         file.sets_size = truncates;
-        ck_assert_int_eq(fixture_submit_op(&box, NULL),
+        ck_assert_int_eq(fixture_submit_op(&box, nullptr),
                          truncates ? -ENOSPC : 0);
     }
     free_bytes = 0;

@@ -28,14 +28,14 @@ static void keep_waiting(int64_t since_ms)
 static void *call(const struct rpc_method *method, ProtobufCMessage *request)
 {
     struct stub_route route = TO_SHARD(world.rpc, map, 0, &msg);
-    ProtobufCMessage *reply = NULL;
+    ProtobufCMessage *reply = nullptr;
 
-    return route.send(route, method, request, &reply) == 0 ? reply : NULL;
+    return route.send(route, method, request, &reply) == 0 ? reply : nullptr;
 }
 
 static void free_reply(void *reply)
 {
-    protobuf_c_message_free_unpacked(reply, NULL);
+    protobuf_c_message_free_unpacked(reply, nullptr);
 }
 
 /* Open a session as a mount does. */
@@ -53,7 +53,7 @@ static int open_mount(uint64_t nonce, struct bare_session *ret_session)
     request.op = &box.pointer;
     request.n_op = 1;
     reply = call(&rpc_meta_submit, &request.base);
-    ck_assert_msg(reply != NULL, "%s", msg.text);
+    ck_assert_msg(reply != nullptr, "%s", msg.text);
     *ret_session = (struct bare_session){ .rpc = world.rpc,
                                           .map = map,
                                           .number = reply->result[0]->ino,
@@ -94,7 +94,7 @@ static void beat(const struct bare_session *session, uint64_t orphans_seen)
     request.orphans_seen = orphans_seen;
     request.known = &known;
     reply = call(&rpc_meta_heartbeat, &request.base);
-    ck_assert_msg(reply != NULL, "%s", msg.text);
+    ck_assert_msg(reply != nullptr, "%s", msg.text);
     free_reply(reply);
 }
 
@@ -153,7 +153,7 @@ static bool exists(uint64_t session, uint64_t ino)
     request.ino = ino;
     reply = call(&rpc_meta_get_attr, &request.base);
     free_reply(reply);
-    return reply != NULL;
+    return reply != nullptr;
 }
 
 static void expect_freeing(struct bare_session *session)
@@ -220,7 +220,7 @@ static bool is_renewed(const struct bare_session *session)
         Gabion__RenewSharesReply *reply =
             call(&rpc_meta_renew_shares, &request.base);
 
-        ck_assert_msg(reply != NULL, "%s", msg.text);
+        ck_assert_msg(reply != nullptr, "%s", msg.text);
         request.acked = reply->number;
         is_renewed = reply->is_renewed;
         free_reply(reply);

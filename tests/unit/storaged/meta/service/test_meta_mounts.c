@@ -54,7 +54,7 @@ static int reserve(struct bare_session *session)
 
 static int beat(uint32_t shard, uint64_t session)
 {
-    return CALL_HEARTBEAT(TO_SHARD(world.rpc, map, shard, &msg), NULL,
+    return CALL_HEARTBEAT(TO_SHARD(world.rpc, map, shard, &msg), nullptr,
                           .session = session);
 }
 
@@ -88,7 +88,7 @@ static bool is_listed(uint64_t session)
     for (size_t i = 0; i < list->n_mount; i++) {
         is_found = is_found || list->mount[i]->session == session;
     }
-    gabion__list_mounts_reply__free_unpacked(list, NULL);
+    gabion__list_mounts_reply__free_unpacked(list, nullptr);
     return is_found;
 }
 
@@ -140,7 +140,7 @@ START_TEST(a_command_is_not_taken_for_a_mount_of_the_first_release)
                 ck_assert_uint_ne(list->mount[i]->report->pid, 0);
             }
         }
-        gabion__list_mounts_reply__free_unpacked(list, NULL);
+        gabion__list_mounts_reply__free_unpacked(list, nullptr);
     }
     ck_assert_int_eq(light_client_end(&light, &queue, 0, "test"), 0);
     light_client_close(&light);

@@ -31,7 +31,8 @@ void __wrap_rpc_reply(struct rpc_request *rpc,
                       size_t offset,
                       size_t size)
 {
-    ck_assert(rpc->reply == NULL && payload == NULL && offset + size == 0);
+    ck_assert(rpc->reply == nullptr && payload == nullptr &&
+              offset + size == 0);
     rpc->reply = meta_reply_copy(reply);
 }
 
@@ -57,8 +58,8 @@ static void setup(void)
         *source = (struct recall_source){ .channels = channels, .shard = i };
         ck_assert_int_eq(
             shared_leases_new(clock_mono_ms, &source->shared_leases), 0);
-        ck_assert_int_eq(shared_leases_lead(source->shared_leases, 1, NULL, 0),
-                         0);
+        ck_assert_int_eq(
+            shared_leases_lead(source->shared_leases, 1, nullptr, 0), 0);
         shared_leases_open(source->shared_leases, SESSION);
         ck_assert_int_eq(lease_queue_new(clock_mono_ms, &source->queue), 0);
         lease_queue_lead(source->queue, true);
@@ -77,15 +78,15 @@ static void teardown(void)
         resign(i);
         shared_leases_free(sources[i].shared_leases);
         lease_queue_free(sources[i].queue);
-        gabion__renew_shares_reply__free_unpacked(calls[i].reply, NULL);
-        calls[i].reply = NULL;
+        gabion__renew_shares_reply__free_unpacked(calls[i].reply, nullptr);
+        calls[i].reply = nullptr;
     }
     recall_channels_free(channels);
 }
 
 static void ask(uint32_t shard)
 {
-    gabion__renew_shares_reply__free_unpacked(calls[shard].reply, NULL);
+    gabion__renew_shares_reply__free_unpacked(calls[shard].reply, nullptr);
     calls[shard] = (struct rpc_request){ .request = { .session = SESSION } };
     recall_channel_hold(&sources[shard], &calls[shard], true, INT64_MAX);
 }
@@ -102,7 +103,7 @@ static bool names(uint32_t shard, uint32_t other)
 {
     const Gabion__RenewSharesReply *reply = calls[shard].reply;
 
-    return reply != NULL && reply->n_other_shard == 1 &&
+    return reply != nullptr && reply->n_other_shard == 1 &&
            reply->other_shard[0] == other;
 }
 

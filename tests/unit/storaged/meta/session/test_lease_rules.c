@@ -30,7 +30,7 @@ static void setup(void)
     directory = meta_fixture_directory(&f, ROOT, "d");
     file = whole_file("a");
     ck_assert_int_eq(shared_leases_new(frozen_clock, &leases), 0);
-    ck_assert_int_eq(shared_leases_lead(leases, 1, NULL, 0), 0);
+    ck_assert_int_eq(shared_leases_lead(leases, 1, nullptr, 0), 0);
     for (uint64_t session = WRITER; session <= THIRD; session++) {
         shared_leases_open(leases, session);
     }
@@ -71,7 +71,7 @@ static int inspect_in(uint64_t snapshot, uint64_t session, const char *name)
     (void)lease_rules_read(leases, shared_leases_commit_seq(leases),
                            &request.base, &reply->base);
     n = reply->info[0]->is_parent_shared + reply->info[0]->attr->is_shared;
-    gabion__inspect_reply__free_unpacked(reply, NULL);
+    gabion__inspect_reply__free_unpacked(reply, nullptr);
     return n;
 }
 
@@ -91,7 +91,7 @@ static void list_root(uint64_t session)
     ck_assert_int_eq(meta_read_list_by_name(f.reader, &request, &reply), 0);
     (void)lease_rules_read(leases, shared_leases_commit_seq(leases),
                            &request.base, &reply->base);
-    gabion__list_by_name_reply__free_unpacked(reply, NULL);
+    gabion__list_by_name_reply__free_unpacked(reply, nullptr);
 }
 
 static bool is_reply_held(uint64_t session)

@@ -199,7 +199,7 @@ START_TEST(only_its_own_orphans_outlast_the_grace_period)
 {
     const uint64_t held = 101;
 
-    sessions_complete_known(sessions, 1, NULL, 0, 0);
+    sessions_complete_known(sessions, 1, nullptr, 0, 0);
     for (uint64_t ino = 101; ino <= 104; ino++) {
         sessions_disclose(sessions, 1, ino);
     }

@@ -70,13 +70,13 @@ START_TEST(the_queue_is_ordered_and_bounded)
     for (size_t i = 0; i < sizeof rpcs; i++) {
         ck_assert_int_eq(shard_job_enqueue(job, (void *)&rpcs[i]), 0);
     }
-    ck_assert_int_eq(shard_job_enqueue(job, NULL), -EAGAIN);
+    ck_assert_int_eq(shard_job_enqueue(job, nullptr), -EAGAIN);
     ck_assert_uint_eq(shard_job_take(job, 2, taken), 2);
     ck_assert_ptr_eq(taken[1].rpc, &rpcs[1]);
     ck_assert_uint_eq(shard_job_take(job, sizeof rpcs, taken), sizeof rpcs - 2);
     ck_assert_ptr_eq(taken[0].rpc, &rpcs[2]);
     shard_jobs_stop(&jobs);
-    ck_assert_int_eq(shard_job_enqueue(job, NULL), -ECANCELED);
+    ck_assert_int_eq(shard_job_enqueue(job, nullptr), -ECANCELED);
     shard_jobs_free(&jobs);
 }
 END_TEST

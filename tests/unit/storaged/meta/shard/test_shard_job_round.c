@@ -59,7 +59,7 @@ START_TEST(a_round_covers_all_old_objects_and_ends)
     write_objects(1, N_OLD);
     write_objects(2, N_OLD);
     last_old = f.serial;
-    ck_assert_int_eq(shard_job_round_begin(&round, NULL), 0);
+    ck_assert_int_eq(shard_job_round_begin(&round, nullptr), 0);
     for (unsigned n_portions = 0; !round.is_over; n_portions++) {
         struct meta_stored_object objects[PORTION];
         size_t n;
@@ -71,9 +71,10 @@ START_TEST(a_round_covers_all_old_objects_and_ends)
         for (size_t i = 0; i < n; i++) {
             n_old += objects[i].id.serial <= last_old;
         }
-        ck_assert_int_eq(shard_job_round_advance(
-                             &round, n == PORTION ? &objects[n - 1].id : NULL),
-                         0);
+        ck_assert_int_eq(
+            shard_job_round_advance(&round, n == PORTION ? &objects[n - 1].id
+                                                         : nullptr),
+            0);
     }
     ck_assert_uint_eq(n_old, N_OLD + N_OLD);
     meta_fixture_close(&f);

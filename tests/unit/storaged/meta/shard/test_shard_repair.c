@@ -64,7 +64,7 @@ static void start(unsigned n_nodes, bool trims)
 {
     struct shard_stats stats;
 
-    metadata_world_init(&world, NULL, n_nodes, 1);
+    metadata_world_init(&world, nullptr, n_nodes, 1);
     world.snapshot_entries = trims ? 5 : 0;
     world.trailing = trims ? 2 : 0;
     for (uint32_t i = 1; i <= n_nodes; i++) {
@@ -212,25 +212,25 @@ END_TEST
 START_TEST(a_failed_replica_does_not_report_that_it_is_current)
 {
     int64_t end_ms = clock_mono_ms() + WAIT_MS;
-    Gabion__ShardStatsReply *reply = NULL;
+    Gabion__ShardStatsReply *reply = nullptr;
     struct raft_view view;
 
     start(1, false);
-    while (reply == NULL) { /* until a query falls before the restart */
+    while (reply == nullptr) { /* until a query falls before the restart */
         ck_assert_int_lt(clock_mono_ms(), end_ms);
         shard_fail(shard_of(1), "the disk is full");
         pause_ms(20);
         if (shard_view(shard_of(1), &view) == 0 ||
             meta_service_get_stats(world.nodes[1].metadata->replicas[0].service,
                                    &reply) != 0) {
-            reply = NULL;
+            reply = nullptr;
         } else if (reply->term != 0) {
-            gabion__shard_stats_reply__free_unpacked(reply, NULL);
-            reply = NULL;
+            gabion__shard_stats_reply__free_unpacked(reply, nullptr);
+            reply = nullptr;
         }
     }
     ck_assert(reply->catching_up);
-    gabion__shard_stats_reply__free_unpacked(reply, NULL);
+    gabion__shard_stats_reply__free_unpacked(reply, nullptr);
 }
 END_TEST
 
@@ -239,7 +239,7 @@ int main(void)
     Suite *suite = suite_create("shard_repair");
     TCase *tcase = tcase_create("shard_repair");
 
-    tcase_add_checked_fixture(tcase, NULL, teardown);
+    tcase_add_checked_fixture(tcase, nullptr, teardown);
     tcase_set_timeout(tcase, 110);
     tcase_add_loop_test(tcase, a_replica_damaged_while_stopped_is_fetched_again,
                         0, N_DAMAGES);

@@ -63,7 +63,7 @@ static void expect(uint64_t older,
                    const char *wanted)
 {
     Gabion__ChangesRequest request = GABION__CHANGES_REQUEST__INIT;
-    Gabion__ChangesReply *last = NULL;
+    Gabion__ChangesReply *last = nullptr;
     char text[256] = "";
     FILE *out = fmemopen(text, sizeof text, "w");
 
@@ -77,11 +77,11 @@ static void expect(uint64_t older,
         ck_assert_int_eq(changes_list(f.reader, &request, &page), 0);
         ck_assert_uint_le(page->n_entry, limit);
         print_page(page, out);
-        gabion__changes_reply__free_unpacked(last, NULL);
+        gabion__changes_reply__free_unpacked(last, nullptr);
         last = page;
         request.cursor = page->next;
-    } while (request.cursor != NULL);
-    gabion__changes_reply__free_unpacked(last, NULL);
+    } while (request.cursor != nullptr);
+    gabion__changes_reply__free_unpacked(last, nullptr);
     (void)fclose(out);
     ck_assert_str_eq(text, wanted);
 }
@@ -114,7 +114,7 @@ static void expect_ranges(uint64_t older,
                    range->length / BLOCK);
         }
         request.offset = page->next;
-        gabion__changed_ranges_reply__free_unpacked(page, NULL);
+        gabion__changed_ranges_reply__free_unpacked(page, nullptr);
     } while (request.offset != 0);
     ck_assert_str_eq(text, wanted);
 }
@@ -274,7 +274,7 @@ static void expect_locations(uint64_t ino, uint64_t parent, const char *wanted)
         (void)fprintf(out, "%d/%.*s ", (int)found->parent, (int)found->name.len,
                       found->name.len > 0 ? (char *)found->name.data : "");
     }
-    gabion__locate_reply__free_unpacked(reply, NULL);
+    gabion__locate_reply__free_unpacked(reply, nullptr);
     (void)fclose(out);
     ck_assert_str_eq(text, wanted);
 }

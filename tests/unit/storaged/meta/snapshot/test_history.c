@@ -53,7 +53,8 @@ static uint64_t begin(void)
 
 static uint64_t digest(uint64_t snapshot, uint64_t ino)
 {
-    return view_digest(&(struct digest_view){ f.reader, snapshot, NULL }, ino);
+    return view_digest(&(struct digest_view){ f.reader, snapshot, nullptr },
+                       ino);
 }
 
 static int64_t n_old_inodes(void)
@@ -74,7 +75,7 @@ static void check_freed(uint64_t first, uint64_t last_size, uint64_t all)
                       last_size);
     ck_assert_uint_eq(reply->freed_size, all);
     ck_assert_uint_eq(reply->freed_raw_size, all * 3 / 2);
-    gabion__read_history_reply__free_unpacked(reply, NULL);
+    gabion__read_history_reply__free_unpacked(reply, nullptr);
 }
 
 START_TEST(no_number_is_used_twice)
@@ -271,7 +272,7 @@ START_TEST(found_extents_name_their_snapshots)
     ck_assert_uint_eq(reply->extent[0]->ino, ino);
     ck_assert_uint_eq(reply->extent[0]->first_snapshot, 1);
     ck_assert_uint_eq(reply->extent[0]->last_snapshot, _i == 0 ? 3 : 2);
-    gabion__find_extents_reply__free_unpacked(reply, NULL);
+    gabion__find_extents_reply__free_unpacked(reply, nullptr);
 }
 END_TEST
 
@@ -298,10 +299,10 @@ START_TEST(the_check_finds_damaged_history)
     take(1);
     ck_assert_int_eq(meta_fixture_unlink(&f, ROOT, "file", false), 0);
     ck_assert_int_eq(meta_sql_exec(&f.db->writer, damages[_i][0]), 0);
-    ck_assert_int_eq(meta_check(f.db, NULL, NULL, &findings), 0);
+    ck_assert_int_eq(meta_check(f.db, nullptr, nullptr, &findings), 0);
     for (size_t i = 0; i < findings.n_texts; i++) {
         is_found =
-            is_found || strstr(findings.texts[i], damages[_i][1]) != NULL;
+            is_found || strstr(findings.texts[i], damages[_i][1]) != nullptr;
     }
     meta_findings_clear(&findings);
     ck_assert_msg(is_found, "not found: %s", damages[_i][1]);

@@ -323,7 +323,7 @@ static void plan_move(struct move *move)
                                                      : random_inode(S_IFREG);
     bool packs = below(3) == 0;
     bool is_old = below(2) == 0;
-    sqlite3_stmt *rows = NULL;
+    sqlite3_stmt *rows = nullptr;
 
     ck_assert_int_eq(
         meta_sql_query(
@@ -357,8 +357,8 @@ static void move_data(void)
     object_id_encode(&id, move.ids[PIECES_MAX]);
     move.op.object = &move.object;
     move.op.old = (ProtobufCBinaryData[PIECES_MAX]){ { 0 } };
-    move.op.piece = (Gabion__MovedPiece *[PIECES_MAX]){ NULL };
-    move.op.packed = (Gabion__PackedExtent *[PIECES_MAX]){ NULL };
+    move.op.piece = (Gabion__MovedPiece *[PIECES_MAX]){ nullptr };
+    move.op.packed = (Gabion__PackedExtent *[PIECES_MAX]){ nullptr };
     plan_move(&move);
     if (move.object.size == 0) {
         return;
@@ -412,7 +412,7 @@ static void verify_and_drop(size_t i)
     const struct digest_view view = { f.reader, w.snapshots[i].number,
                                       object_byte };
 
-    if (damage[w.plant] != NULL) {
+    if (damage[w.plant] != nullptr) {
         ck_assert_int_eq(meta_sql_exec(&f.db->writer, damage[w.plant]), 0);
     }
     for (uint64_t ino = 1; ino < f.next_ino; ino++) {
@@ -429,7 +429,7 @@ static void check_soundness(void)
 {
     struct meta_findings findings;
 
-    ck_assert_int_eq(meta_check(f.db, NULL, NULL, &findings), 0);
+    ck_assert_int_eq(meta_check(f.db, nullptr, nullptr, &findings), 0);
     ck_assert_msg(findings.n == 0 || w.plant != PLANT_NONE, "%s",
                   findings.texts[0]);
     meta_findings_clear(&findings);

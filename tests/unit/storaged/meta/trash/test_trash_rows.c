@@ -83,7 +83,7 @@ static void delete_first(Gabion__ReadTrashReply *page)
     op.entry = page->entry;
     op.n_entry = 1;
     OK(change(&op));
-    gabion__read_trash_reply__free_unpacked(page, NULL);
+    gabion__read_trash_reply__free_unpacked(page, nullptr);
 }
 
 START_TEST(a_file_that_a_gateway_removes_comes_back_once)
@@ -165,21 +165,21 @@ END_TEST
 static int count_place(uint64_t directory, const char *name)
 {
     const ProtobufCBinaryData bytes =
-        meta_fixture_bytes(name != NULL ? name : "x");
+        meta_fixture_bytes(name != nullptr ? name : "x");
     Gabion__ReadTrashRequest request = GABION__READ_TRASH_REQUEST__INIT;
     uint8_t space[TRASH_KEY_MAX];
     ProtobufCBinaryData place = trash_key(directory, &bytes, space);
     Gabion__ReadTrashReply *page;
     int n;
 
-    place.len -= name == NULL;
+    place.len -= name == nullptr;
     request.place = &place;
     request.n_place = 1;
     meta_fixture_reach_floor(&f);
     OK(trash_read(f.reader, &request, &page));
     OK(page->error);
     n = page->is_selective ? (int)page->n_entry : -1;
-    gabion__read_trash_reply__free_unpacked(page, NULL);
+    gabion__read_trash_reply__free_unpacked(page, nullptr);
     return n;
 }
 
@@ -191,16 +191,16 @@ START_TEST(places_are_selected_once_all_entries_are_indexed)
     OK(meta_fixture_unlink(&f, directory, "a", false));
     OK(meta_fixture_link(&f, file, directory, "a"));
     OK(meta_fixture_unlink(&f, ROOT, "file", false));
-    ck_assert_int_eq(count_place(ROOT, NULL), -1);
+    ck_assert_int_eq(count_place(ROOT, nullptr), -1);
     OK(restore(file, "file", "file2"));
-    ck_assert_int_eq(count_place(ROOT, NULL), -1);
+    ck_assert_int_eq(count_place(ROOT, nullptr), -1);
     OK(meta_fixture_unlink(&f, directory, "a", false));
     OK(meta_fixture_unlink(&f, ROOT, "file2", false));
     OK(meta_fixture_unlink(&f, ROOT, "d", true));
-    ck_assert_int_eq(count_place(ROOT, NULL), 2);
+    ck_assert_int_eq(count_place(ROOT, nullptr), 2);
     ck_assert_int_eq(count_place(ROOT, "file"), 0);
     ck_assert_int_eq(count_place(ROOT, "file2"), 1);
-    ck_assert_int_eq(count_place(directory, NULL), 1);
+    ck_assert_int_eq(count_place(directory, nullptr), 1);
 }
 END_TEST
 

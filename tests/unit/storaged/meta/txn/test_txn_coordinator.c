@@ -62,8 +62,8 @@ START_TEST(a_committed_batch_is_finished_after_its_status)
     Gabion__TxnReply reply;
     struct txn_coordinator *coordinator;
 
-    ck_assert_int_eq(txn_coordinator_new(OWN_SHARD, &host, NULL, &coordinator),
-                     0);
+    ck_assert_int_eq(
+        txn_coordinator_new(OWN_SHARD, &host, nullptr, &coordinator), 0);
     txn_coordinator_lead(coordinator, 0);
     txn_coordinator_tick(coordinator, TXN_SCAN_MS);
     ck_assert_uint_eq(n_finishes, 0);
@@ -134,7 +134,7 @@ START_TEST(a_retry_continues_a_slow_op)
     op.session = 1;
     op.body_case = GABION__OP__BODY_LINK;
     op.link = &link;
-    ck_assert_int_eq(txn_coordinator_new(OWN_SHARD, &host, NULL, &c), 0);
+    ck_assert_int_eq(txn_coordinator_new(OWN_SHARD, &host, nullptr, &c), 0);
     txn_coordinator_lead(c, 0);
     for (size_t i = 0; i < 3; i++) {
         op.sequence = i < 2 ? 1 : 2;
