@@ -76,7 +76,7 @@ int argument_parse_number(const char *what,
     return 0;
 }
 
-int argument_check_policy(struct tree_call *call,
+int argument_check_policy(struct tree_call *,
                           const char *text,
                           struct errmsg *msg)
 {
@@ -84,7 +84,6 @@ int argument_check_policy(struct tree_call *call,
     uint32_t k;
     uint32_t m;
 
-    (void)call;
     return policy_parse_full(text, &k, &m, &suffixes, msg);
 }
 

@@ -260,9 +260,8 @@ int node_files_copy(const char *from, const char *to, struct errmsg *msg)
     return edit_file(&(struct edit){ .is_changed = true }, from, to, msg);
 }
 
-static const char *change_value(struct edit *edit, const char *old)
+static const char *change_value(struct edit *edit, const char *)
 {
-    (void)old;
     return edit->value;
 }
 

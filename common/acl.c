@@ -135,9 +135,8 @@ int acl_check(const uint8_t *value, size_t size)
     return 0;
 }
 
-bool acl_is_minimal(const uint8_t *value, size_t size)
+bool acl_is_minimal(const uint8_t *, size_t size)
 {
-    (void)value;
     return n_entries(size) == 3;
 }
 

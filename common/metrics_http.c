@@ -83,15 +83,11 @@ static enum MHD_Result serve(void *context,
                              struct MHD_Connection *connection,
                              const char *url,
                              const char *method,
-                             const char *version,
-                             const char *data,
-                             size_t *data_size, /* NOLINT */
-                             void **state)
+                             const char *,
+                             const char *,
+                             size_t *, /* NOLINT */
+                             void **)
 {
-    (void)version;
-    (void)data;
-    (void)data_size;
-    (void)state;
     if (strcmp(url, PAGE_PATH) != 0) {
         return refuse(connection, MHD_HTTP_NOT_FOUND,
                       "Not found. Metrics are at " PAGE_PATH ".\n");
@@ -106,11 +102,10 @@ static enum MHD_Result serve(void *context,
 
 /* MHD_LogCallback */
 PRINTF_LIKE(2, 0)
-static void log_http(void *context, const char *format, va_list args)
+static void log_http(void *, const char *format, va_list args)
 {
     char line[256];
 
-    (void)context;
     /* The format is the library's own. */
     (void)vsnprintf(line, sizeof line, format, args); /* NOLINT */
     line[strcspn(line, "\n")] = '\0';

@@ -25,7 +25,7 @@ enum {
     SINGLE_NODE_MULTI_WRITER = 13,
 };
 
-int controller_get_capabilities(struct call *call, const void *in, void *out)
+int controller_get_capabilities(struct call *call, const void *, void *out)
 {
     static const int types[] = { CREATE_DELETE_VOLUME,
                                  CREATE_DELETE_SNAPSHOT,
@@ -35,7 +35,6 @@ int controller_get_capabilities(struct call *call, const void *in, void *out)
                                  SINGLE_NODE_MULTI_WRITER,
                                  0 };
 
-    (void)in;
     identity_list_capabilities(call, types, out);
     return 0;
 }
@@ -208,12 +207,11 @@ static int refuse_other(struct call *call, const char *id, const char *verb)
                            id, verb);
 }
 
-int controller_delete(struct call *call, const void *in, void *out)
+int controller_delete(struct call *call, const void *in, void *)
 {
     const char *id = ((const Csi__Reference *)in)->id;
     int rc = call_require(call, "volume_id", id);
 
-    (void)out;
     if (rc == 0 && !id_is_claim(id)) {
         rc = refuse_other(call, id, "delete");
         return rc == -ENOENT ? 0 : rc;

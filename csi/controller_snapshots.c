@@ -129,13 +129,12 @@ int controller_create_snapshot(struct call *call, const void *in, void *out)
     return rc;
 }
 
-int controller_delete_snapshot(struct call *call, const void *in, void *out)
+int controller_delete_snapshot(struct call *call, const void *in, void *)
 {
     const char *id = ((const Csi__Reference *)in)->id;
     const char *at = strrchr(id, '@');
     int rc = call_require(call, "snapshot_id", id);
 
-    (void)out;
     if (rc != 0 || at == nullptr) {
         return rc;
     }

@@ -40,33 +40,30 @@ void identity_list_capabilities(struct call *call,
     }
 }
 
-int identity_get_info(struct call *call, const void *in, void *out)
+int identity_get_info(struct call *call, const void *, void *out)
 {
     Csi__PluginInfo *reply = out;
 
-    (void)in;
     reply->name = arena_strdup(&call->arena, call->driver->name);
     reply->vendor_version = arena_strdup(&call->arena, GABION_VERSION);
     return 0;
 }
 
 /* These are the capabilities of all instances together. */
-int identity_get_capabilities(struct call *call, const void *in, void *out)
+int identity_get_capabilities(struct call *call, const void *, void *out)
 {
     static const int services[] = { CONTROLLER_SERVICE, 0 };
 
-    (void)in;
     identity_list_capabilities(call, services, out);
     add_capability(call, out)->expansion = new_kind(call, ONLINE_EXPANSION);
     return 0;
 }
 
 /* An error would have the driver restarted, which brings back no mount. */
-int identity_probe(struct call *call, const void *in, void *out)
+int identity_probe(struct call *call, const void *, void *out)
 {
     Csi__Readiness *reply = out;
 
-    (void)in;
     reply->ready = CALL_NEW(call, Flag, flag);
     reply->ready->value = call_enter(call) == 0;
     if (!reply->ready->value) {
@@ -75,11 +72,10 @@ int identity_probe(struct call *call, const void *in, void *out)
     return 0;
 }
 
-int identity_register(struct call *call, const void *in, void *out)
+int identity_register(struct call *call, const void *, void *out)
 {
     Csi__Registration *reply = out;
 
-    (void)in;
     reply->type = arena_strdup(&call->arena, "CSIPlugin");
     reply->name = arena_strdup(&call->arena, call->driver->name);
     reply->endpoint =
@@ -91,11 +87,10 @@ int identity_register(struct call *call, const void *in, void *out)
 }
 
 /* The kubelet repeats a registration that has failed. */
-int identity_note_registration(struct call *call, const void *in, void *out)
+int identity_note_registration(struct call *call, const void *in, void *)
 {
     const Csi__RegistrationStatus *status = in;
 
-    (void)out;
     if (status->plugin_registered) {
         log_info("registered with the kubelet");
     } else {

@@ -52,19 +52,17 @@ struct survey {
     const char *elsewhere; /* in the arena: another mount of the volume */
 };
 
-int node_get_capabilities(struct call *call, const void *in, void *out)
+int node_get_capabilities(struct call *call, const void *, void *out)
 {
     static const int types[] = { GET_VOLUME_STATS, SINGLE_NODE_MULTI_WRITER,
                                  0 };
 
-    (void)in;
     identity_list_capabilities(call, types, out);
     return 0;
 }
 
-int node_get_info(struct call *call, const void *in, void *out)
+int node_get_info(struct call *call, const void *, void *out)
 {
-    (void)in;
     ((Csi__NodeInfo *)out)->node_id =
         arena_strdup(&call->arena, call->driver->node);
     return 0;
@@ -281,7 +279,7 @@ static int parse_publication(struct call *call,
     return rc == -EOPNOTSUPP ? -EBUSY : rc;
 }
 
-int node_publish(struct call *call, const void *in, void *out)
+int node_publish(struct call *call, const void *in, void *)
 {
     const Csi__Publish *request = in;
     struct access access = { 0 };
@@ -290,7 +288,6 @@ int node_publish(struct call *call, const void *in, void *out)
     int rc = parse_publication(call, request, &access);
     int volume;
 
-    (void)out;
     rc = rc != 0 ? rc : call_enter(call);
     volume = rc != 0 ? rc : claim_open_volume(call, request->volume_id);
     if (volume < 0) {
@@ -329,13 +326,12 @@ static int parse_target(struct call *call,
 }
 
 /* The volume is not looked up, because it may have been deleted. */
-int node_unpublish(struct call *call, const void *in, void *out)
+int node_unpublish(struct call *call, const void *in, void *)
 {
     struct survey survey = { TARGET_OTHER, nullptr };
     const char *target = "";
     int rc = parse_target(call, in, "target_path", &target);
 
-    (void)out;
     if (rc != 0) {
         return rc == -ENOENT ? 0 : rc;
     }

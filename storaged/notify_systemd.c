@@ -27,9 +27,8 @@ int64_t notify_watchdog_ms(void)
 }
 
 /* worker_step */
-static int64_t ping(void *context)
+static int64_t ping(void *)
 {
-    (void)context;
     notify_send("WATCHDOG=1");
     return notify_watchdog_ms();
 }

@@ -18,9 +18,8 @@ typedef int command_fn(const struct command_run *run);
 
 static atomic_bool is_signaled;
 
-static void note_signal(int number)
+static void note_signal(int)
 {
-    (void)number;
     is_signaled = true;
 }
 

@@ -248,13 +248,10 @@ struct naming {
     char *path; /* borrowed: gets the name in front */
 };
 
-static int take_name(void *context,
-                     uint64_t parent,
-                     const Gabion__DirEntry *entry)
+static int take_name(void *context, uint64_t, const Gabion__DirEntry *entry)
 {
     struct naming *naming = context;
 
-    (void)parent;
     if (entry->ino != naming->ino) {
         return 0;
     }

@@ -222,10 +222,8 @@ int light_client_list(struct light_client *light,
 /* ----------------------------------------------------------------- changes */
 
 /* session_config.is_open */
-static bool is_open(void *context, uint64_t ino)
+static bool is_open(void *, uint64_t)
 {
-    (void)context;
-    (void)ino;
     return false;
 }
 

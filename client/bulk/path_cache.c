@@ -47,14 +47,11 @@ struct listing {
     struct path_node *directory; /* borrowed */
 };
 
-static int add_entry(void *context,
-                     uint64_t directory,
-                     const Gabion__DirEntry *entry)
+static int add_entry(void *context, uint64_t, const Gabion__DirEntry *entry)
 {
     const struct listing *listing = context;
     struct path_node *node;
 
-    (void)directory;
     if (get_child(listing->cache, listing->directory,
                   (const char *)entry->name.data, entry->name.len, &node)) {
         node->attr =

@@ -371,9 +371,8 @@ void file_store_visit_unsaved(struct file_store *store,
 }
 
 /* A file_unsaved_cb. */
-static void add_bytes(void *sum, uint64_t ino, uint64_t n_bytes)
+static void add_bytes(void *sum, uint64_t, uint64_t n_bytes)
 {
-    (void)ino;
     *(uint64_t *)sum += n_bytes;
 }
 

@@ -54,10 +54,8 @@ static uint64_t find_top(struct client *client, uint64_t directory)
 }
 
 /* A plaintext_search_cb. */
-static int refuse(void *context, const Gabion__Attr *attr)
+static int refuse(void *, const Gabion__Attr *)
 {
-    (void)context;
-    (void)attr;
     return -EXDEV;
 }
 

@@ -143,9 +143,8 @@ int fs_charge_chown(struct client *client,
     return rc != 0 ? rc : quota_charge_begin(charge, quota_amount_of(&attr));
 }
 
-static void count_xattr(void *context, const char *name)
+static void count_xattr(void *context, const char *)
 {
-    (void)name;
     ++*(unsigned *)context;
 }
 

@@ -36,15 +36,12 @@ static int add_inode(struct search *search, const Gabion__Attr *attr)
 }
 
 /* A meta_entry_cb. */
-static int add_entry(void *context,
-                     uint64_t directory,
-                     const Gabion__DirEntry *entry)
+static int add_entry(void *context, uint64_t, const Gabion__DirEntry *entry)
 {
     struct search *search = context;
     Gabion__Attr attr;
     int rc;
 
-    (void)directory;
     if (entry->attr != nullptr && entry->attr->nlink > 0) {
         return add_inode(search, entry->attr);
     }

@@ -161,11 +161,8 @@ static int find_bucket(struct client *client,
     return -ESRCH;
 }
 
-static bool needs_no_info(void *context, const char *name, mode_t type)
+static bool needs_no_info(void *, const char *, mode_t)
 {
-    (void)context;
-    (void)name;
-    (void)type;
     return false;
 }
 

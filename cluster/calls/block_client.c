@@ -564,13 +564,12 @@ static void client_start(struct block_io *io,
     }
 }
 
-static int client_wait(struct block_io *io,
+static int client_wait(struct block_io *,
                        struct block_queue *queue,
                        int64_t deadline_ms)
 {
     struct block_op *op = queue->failed;
 
-    (void)io;
     if (op == nullptr) {
         return rpc_queue_wait(queue->rpc, deadline_ms);
     }
@@ -580,9 +579,8 @@ static int client_wait(struct block_io *io,
     return 0;
 }
 
-static void client_cancel(struct block_io *io, struct block_op *op)
+static void client_cancel(struct block_io *, struct block_op *op)
 {
-    (void)io;
     if (op->rc == 0) { /* otherwise it is on queue->failed */
         struct transfer *transfer = op->impl;
 

@@ -136,10 +136,8 @@ static void *allocate(void *arena, size_t size)
     return arena_reserve(arena, size);
 }
 
-static void keep(void *arena, void *memory)
+static void keep(void *, void *)
 {
-    (void)arena;
-    (void)memory;
 }
 
 void *arena_unpack(struct arena *arena,

@@ -26,7 +26,7 @@ struct rpc_server_identity {
 
 /* Runs in the handshake, after TLS has verified the certificate and before any
  * call is sent. `context` is the expected id. Returns 0 to accept. */
-static int verify_node(const char *host, const char *certificate, void *context)
+static int verify_node(const char *, const char *certificate, void *context)
 {
     static struct log_limit limit;
     uint32_t node = (uint32_t)(uintptr_t)context;
@@ -34,7 +34,6 @@ static int verify_node(const char *host, const char *certificate, void *context)
     struct role role;
     uint64_t n_more;
 
-    (void)host;
     if (identity_certificate_role(certificate, &role) == 0) {
         if (role.kind == ROLE_NODE &&
             (node == RPC_ANY_NODE || role.id == node)) {

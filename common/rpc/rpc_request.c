@@ -439,14 +439,13 @@ void rpc_request_serve_express(struct request_lane *lane,
     serve(request);
 }
 
-static void handle_ticket(struct rpc_request *request, void *context)
+static void handle_ticket(struct rpc_request *request, void *)
 {
     struct rpc_caller_record caller;
     struct express_ticket ticket;
     grpc_slice slice;
     int rc;
 
-    (void)context;
     rpc_caller_record(request->call, &caller);
     rc = express_server_issue(rpc_server_express(request->lane->server),
                               &caller, &ticket);

@@ -208,11 +208,10 @@ struct express_server *rpc_server_express(const struct rpc_server *server)
 
 /* ----------------------------------------------------------------- pollers */
 
-static void on_shut_down(struct rpc_event *event, bool is_ok)
+static void on_shut_down(struct rpc_event *event, bool)
 {
     struct rpc_server *server = (struct rpc_server *)event;
 
-    (void)is_ok;
     LOCK_GUARD(&server->lock);
     server->is_shut_down = true;
     (void)pthread_cond_broadcast(&server->idle);

@@ -317,13 +317,12 @@ int rpc_server_stream_deliver(const struct rpc_stream_binding *binding,
     return rc;
 }
 
-static void on_received(struct rpc_event *event, bool is_ok)
+static void on_received(struct rpc_event *event, bool)
 {
     struct server_stream *stream = stream_of(event);
     grpc_byte_buffer *frame = stream->received;
     int rc;
 
-    (void)is_ok;
     stream->received = nullptr;
     if (frame == nullptr) {
         /* The client has ended the stream, or it broke. */
@@ -344,17 +343,15 @@ static void on_received(struct rpc_event *event, bool is_ok)
     finish_batch(stream);
 }
 
-static void on_ended(struct rpc_event *event, bool is_ok)
+static void on_ended(struct rpc_event *event, bool)
 {
-    (void)is_ok;
     finish_batch(stream_of(event));
 }
 
-static void on_over(struct rpc_event *event, bool is_ok)
+static void on_over(struct rpc_event *event, bool)
 {
     struct server_stream *stream = stream_of(event);
 
-    (void)is_ok;
     stream->is_over = true;
     finish_batch(stream);
 }

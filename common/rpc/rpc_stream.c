@@ -481,15 +481,13 @@ static void on_written(struct rpc_stream *stream, bool is_ok)
     finish_batch(stream);
 }
 
-static void on_closed(struct rpc_stream *stream, bool is_ok)
+static void on_closed(struct rpc_stream *stream, bool)
 {
-    (void)is_ok;
     finish_batch(stream);
 }
 
-static void on_ended(struct rpc_stream *stream, bool is_ok)
+static void on_ended(struct rpc_stream *stream, bool)
 {
-    (void)is_ok;
     stream->is_ended = true;
     if (stream->state != STREAM_MOVING || stream->code != GRPC_STATUS_OK) {
         stream->state = STREAM_CONNECTING;

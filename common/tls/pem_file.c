@@ -14,15 +14,11 @@
 #include "common/config/text_file.h"
 #include "common/fd_io.h"
 
-int pem_no_password(char *buffer, /* NOLINT: its type is OpenSSL's */
-                    int size,
-                    int is_writing,
-                    void *data)
+int pem_no_password(char *, /* NOLINT: its type is OpenSSL's */
+                    int,
+                    int,
+                    void *)
 {
-    (void)buffer;
-    (void)size;
-    (void)is_writing;
-    (void)data;
     return -1;
 }
 

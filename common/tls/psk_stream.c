@@ -137,9 +137,8 @@ static int read_bio(BIO *bio, char *ret_data, int size)
     return n > 0 ? (int)n : -1;
 }
 
-static long control_bio(BIO *bio, int command, long number, void *pointer)
+static long control_bio(BIO *, int command, long, void *)
 {
-    (void)bio, (void)number, (void)pointer;
     return command == BIO_CTRL_FLUSH;
 }
 
@@ -315,14 +314,13 @@ static SSL_SESSION *make_session(const struct psk_stream *stream,
 
 /* SSL_psk_use_session_cb_func, for a client */
 static int offer_key(SSL *ssl,
-                     const EVP_MD *digest,
+                     const EVP_MD *,
                      const unsigned char **ret_identity,
                      size_t *ret_size,
                      SSL_SESSION **ret_session)
 {
     const struct psk_stream *stream = SSL_get_app_data(ssl);
 
-    (void)digest;
     *ret_identity = stream->identity;
     *ret_size = sizeof stream->identity;
     *ret_session = make_session(stream, stream->cipher);

@@ -208,12 +208,11 @@ static int await_moves(const struct tree_call *call,
 }
 
 /* Wait until all slots have moved, and print the progress. */
-static int shards_wait(const struct tree_call *call, struct errmsg *msg)
+static int shards_wait(const struct tree_call *call, struct errmsg *)
 {
     bool json = call->json;
     int rc = await_moves(call, 0, json ? nullptr : call->file);
 
-    (void)msg;
     if (rc == 0 && json) {
         json_print(json_pack("{s:i}", "slots_to_move", 0), call->file);
     }

@@ -252,15 +252,13 @@ static enum MHD_Result serve(void *context,
                              struct MHD_Connection *connection,
                              const char *path,
                              const char *method,
-                             const char *version,
-                             const char *data,
+                             const char *,
+                             const char *,
                              size_t *data_size, /* NOLINT */
                              void **request_state)
 {
     struct web_server *server = context;
 
-    (void)version;
-    (void)data;
     if (*request_state != nullptr) {
         if (*data_size != 0) {
             return MHD_NO; /* GET and HEAD have no body */

@@ -45,7 +45,7 @@ static int check(struct tree_call *call, struct errmsg *msg)
     return 0;
 }
 
-static int run(const struct tree_call *call, struct errmsg *msg)
+static int run(const struct tree_call *call, struct errmsg *)
 {
     static const int exits[] = { [FSCK_CLEAN] = TREE_EXIT_SUCCESS,
                                  [FSCK_ERRORS] = TREE_EXIT_FAILURE,
@@ -55,7 +55,6 @@ static int run(const struct tree_call *call, struct errmsg *msg)
                                     .quick = tree_call_has(call, "quick"),
                                     .json = call->json };
 
-    (void)msg;
     return exits[fsck_run(call->rpc, call->map, &options, call->progress,
                           call->file)];
 }

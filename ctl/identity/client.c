@@ -346,11 +346,10 @@ json_t *client_json(const struct cluster_client_entry *client)
     return object;
 }
 
-int client_list(const struct tree_call *call, struct errmsg *msg)
+int client_list(const struct tree_call *call, struct errmsg *)
 {
     json_t *clients = call->json ? json_array() : nullptr;
 
-    (void)msg;
     for (size_t i = 0; i < call->map->n_clients; i++) {
         if (call->map->clients[i].is_removed) {
             continue;

@@ -254,12 +254,11 @@ static void print_pair(const char *name, const char *value, FILE *file)
     path_print(value, file);
 }
 
-static int list(struct s3_edit *edit, struct errmsg *msg)
+static int list(struct s3_edit *edit, struct errmsg *)
 {
     const Gabion__S3Identity *identity = edit->identity;
     FILE *file = edit->call->file;
 
-    (void)msg;
     if (edit->call->json) {
         json_print(identity_json(identity), file);
         return 0;

@@ -226,9 +226,8 @@ static int check_join(struct tree_call *call, struct errmsg *msg)
     return host_setup_parse(call, &request->disks, &request->setup, msg);
 }
 
-static int check_add(struct tree_call *call, struct errmsg *msg)
+static int check_add(struct tree_call *call, struct errmsg *)
 {
-    (void)msg;
     local_cluster_find_authority(call);
     return 0;
 }

@@ -135,9 +135,8 @@ static int add_inode(struct walk *walk,
     return policy_batch_add(&walk->batch, ino, attr, choose_policy(walk, attr));
 }
 
-static int visit(void *walk, uint64_t directory, const Gabion__DirEntry *entry)
+static int visit(void *walk, uint64_t, const Gabion__DirEntry *entry)
 {
-    (void)directory;
     return S_ISREG(entry->mode) || S_ISDIR(entry->mode)
                ? add_inode(walk, entry->ino, entry->mode, entry->attr)
                : 0;

@@ -229,9 +229,8 @@ struct change {
 };
 
 /* server_step_fn, while the only node may be stopped */
-static int step_copying(struct server_nodes *nodes, void *context)
+static int step_copying(struct server_nodes *nodes, void *)
 {
-    (void)context;
     return server_nodes_poll(nodes);
 }
 

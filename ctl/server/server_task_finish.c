@@ -108,12 +108,11 @@ static int set_up_access(struct task *task, struct errmsg *msg)
                                                           : rc;
 }
 
-int task_find_removed(struct task *task, struct errmsg *msg)
+int task_find_removed(struct task *task, struct errmsg *)
 {
     const struct local_server *record = task->disks->record;
     const struct cluster_map *map = task->call.map;
 
-    (void)msg;
     assert(task->shared->n_removed == 0); /* all of the record then fits */
     for (size_t i = 0; i < record->n_disks; i++) {
         uint32_t node = record->disks[i].node;

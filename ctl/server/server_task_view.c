@@ -127,15 +127,13 @@ static bool is_complete(const struct task *task)
     return map->feature_level == FEATURE_LEVEL_MAX;
 }
 
-bool task_has_map(const struct task *task, bool is_patient)
+bool task_has_map(const struct task *task, bool)
 {
-    (void)is_patient;
     return task->call.map->version > 1;
 }
 
-bool task_has_quorum(const struct task *task, bool is_patient)
+bool task_has_quorum(const struct task *task, bool)
 {
-    (void)is_patient;
     for (size_t i = 0; i < task->status.n_shards; i++) {
         if (task->status.shards[i].leader == nullptr) {
             return false;

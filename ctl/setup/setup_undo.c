@@ -270,11 +270,10 @@ static int unmount(struct undo *undo)
 static void note_journal(void *context,
                          const char *path,
                          const struct journal_dir *dir,
-                         int rc)
+                         int)
 {
     struct undo *undo = context;
 
-    (void)rc;
     undo->is_journal_waiting |=
         dir != nullptr && journal_dir_has_segments(path) &&
         (strcmp(dir->about->mountpoint, undo->entry->where) == 0 ||

@@ -139,9 +139,8 @@ static int fail_unreachable(int rc, struct errmsg *msg)
 }
 
 /* Journals wait mostly while the cluster is unreachable, so they come first. */
-static int check_status(struct tree_call *call, struct errmsg *msg)
+static int check_status(struct tree_call *call, struct errmsg *)
 {
-    (void)msg;
     status_journals_print(call->json ? stderr : stdout);
     return 0;
 }

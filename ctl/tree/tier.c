@@ -194,20 +194,16 @@ static int add_inode(struct survey *survey, uint64_t ino, uint32_t mode)
 }
 
 /* light_visit_cb */
-static int visit(void *survey,
-                 uint64_t directory,
-                 const Gabion__DirEntry *entry)
+static int visit(void *survey, uint64_t, const Gabion__DirEntry *entry)
 {
-    (void)directory;
     return add_inode(survey, entry->ino, entry->mode);
 }
 
 /* policy_batch.refused */
-static void note_refusal(void *context, uint64_t ino, int rc)
+static void note_refusal(void *context, uint64_t, int rc)
 {
     struct survey *survey = context;
 
-    (void)ino;
     survey->refusal = rc;
 }
 

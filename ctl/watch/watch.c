@@ -59,9 +59,8 @@ struct watch {
 
 static _Atomic bool is_signaled;
 
-static void note_signal(int number)
+static void note_signal(int)
 {
-    (void)number;
     is_signaled = true;
 }
 

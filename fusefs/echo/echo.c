@@ -448,9 +448,8 @@ static bool is_wanted(void *context, uint64_t parent, uint64_t ino)
 }
 
 /* feed_config.passed */
-static void note_passed(void *context, uint64_t directory, int64_t ctime_ns)
+static void note_passed(void *, uint64_t directory, int64_t ctime_ns)
 {
-    (void)context;
     echo_gate_pass(directory, ctime_ns);
 }
 
@@ -483,10 +482,8 @@ static void take_cursor(struct echo *echo, const struct feed *feed)
 }
 
 /* A feed_event_cb. */
-static int ignore_event(void *context, const struct feed_event *event)
+static int ignore_event(void *, const struct feed_event *)
 {
-    (void)context;
-    (void)event;
     return 0;
 }
 

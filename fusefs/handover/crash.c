@@ -34,11 +34,10 @@ static struct {
 } faults REBUILT;
 
 /* A signal from another process says nothing about this one's state. */
-static void count_fault(int number, siginfo_t *info, void *context)
+static void count_fault(int number, siginfo_t *info, void *)
 {
     struct ledger *ledger = atomic_exchange(&faults.ledger, nullptr);
 
-    (void)context;
     if (ledger != nullptr && (info->si_code > 0 || info->si_pid == getpid())) {
         bool is_series = clock_boot_ms() < faults.series_until_ms;
 

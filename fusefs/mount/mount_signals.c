@@ -89,9 +89,8 @@ static void unmount_all(struct mount *mount)
 }
 
 /* Wakes the main thread, or a worker that reads the device. */
-static void do_nothing(int signal)
+static void do_nothing(int)
 {
-    (void)signal;
 }
 
 static void end_loop(struct mount *mount)

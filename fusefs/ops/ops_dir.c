@@ -82,10 +82,9 @@ void ops_releasedir(fuse_req_t req, fuse_ino_t node, struct fuse_file_info *fi)
 
 void ops_fsyncdir(fuse_req_t req,
                   fuse_ino_t node,
-                  int datasync,
+                  int,
                   struct fuse_file_info *fi)
 {
-    (void)datasync;
     (void)ops_begin(req);
     ops_reply_error(
         req, ops_is_snapshot(req, node) ? 0 : fs_fsyncdir(handles_get(fi->fh)));

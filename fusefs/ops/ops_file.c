@@ -191,10 +191,8 @@ static void reply_written(void *req, size_t size)
     (void)fuse_reply_write(ops_end(req), size);
 }
 
-static void ignore_written(void *req, size_t size)
+static void ignore_written(void *, size_t)
 {
-    (void)req;
-    (void)size;
 }
 
 /* Write those pages of a mapping that already have some data, after a quota has
@@ -227,7 +225,7 @@ static int write_allocated(const struct fs_caller *caller,
 }
 
 void ops_write(fuse_req_t req,
-               fuse_ino_t node,
+               fuse_ino_t,
                const char *data,
                size_t size,
                off_t offset,
@@ -237,7 +235,6 @@ void ops_write(fuse_req_t req,
     const struct fs_caller caller = ops_begin_caller(req);
     struct fs_io io = decode_io(fi, size, offset);
 
-    (void)node;
     if (rc != 0) {
         ops_reply_error(req, rc);
         return;
@@ -261,7 +258,7 @@ void ops_write(fuse_req_t req,
 /* ------------------------------------------------------------------ ranges */
 
 void ops_fallocate(fuse_req_t req,
-                   fuse_ino_t node,
+                   fuse_ino_t,
                    int mode,
                    off_t offset,
                    off_t length,
@@ -269,7 +266,6 @@ void ops_fallocate(fuse_req_t req,
 {
     const struct fs_caller caller = ops_begin_caller(req);
 
-    (void)node;
     ops_reply_error(req, fs_fallocate(&caller, ops_handle(fi), mode,
                                       (uint64_t)offset, (uint64_t)length));
 }
@@ -351,7 +347,7 @@ void ops_copy_file_range(fuse_req_t req,
                          fuse_ino_t node_in,
                          off_t offset_in,
                          struct fuse_file_info *fi_in,
-                         fuse_ino_t node_out,
+                         fuse_ino_t,
                          off_t offset_out,
                          struct fuse_file_info *fi_out,
                          size_t length,
@@ -361,7 +357,6 @@ void ops_copy_file_range(fuse_req_t req,
     uint64_t copied = length < COPY_MAX ? length : COPY_MAX;
     int rc = -EINVAL;
 
-    (void)node_out;
     if (flags == 0 && ops_is_snapshot(req, node_in)) {
         const struct fs_snapshot_place source = {
             ops_ino(caller.client, node_in), handles_get(fi_in->fh),
@@ -392,12 +387,8 @@ void ops_flush(fuse_req_t req, fuse_ino_t node, struct fuse_file_info *fi)
                              : fs_flush(ops_handle(fi), fi->lock_owner));
 }
 
-void ops_fsync(fuse_req_t req,
-               fuse_ino_t node,
-               int datasync,
-               struct fuse_file_info *fi)
+void ops_fsync(fuse_req_t req, fuse_ino_t node, int, struct fuse_file_info *fi)
 {
-    (void)datasync;
     (void)ops_begin(req);
     ops_reply_error(
         req, ops_is_snapshot(req, node) ? 0 : fs_cache_fsync(ops_handle(fi)));
@@ -405,9 +396,8 @@ void ops_fsync(fuse_req_t req,
 
 /* An fs_done_cb. Mapped pages are written between the last close(2) and the
  * RELEASE, when no process is left to get an error. */
-static void reply_released(void *req, int rc)
+static void reply_released(void *req, int)
 {
-    (void)rc;
     ops_reply_error(req, 0);
 }
 

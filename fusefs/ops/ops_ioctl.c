@@ -121,21 +121,17 @@ static void set_flags(const void *argument)
 void ops_ioctl(fuse_req_t req,
                fuse_ino_t node,
                unsigned command,
-               void *address,
-               struct fuse_file_info *fi,
-               unsigned flags,
+               void *,
+               struct fuse_file_info *,
+               unsigned,
                const void *input,
                size_t input_size,
-               size_t output_size)
+               size_t)
 {
     struct client *client = ops_begin(req);
     struct flags_request request = { .req = req, .ino = ops_ino(client, node) };
     int rc;
 
-    (void)address;
-    (void)fi;
-    (void)flags;
-    (void)output_size;
     if (command == FS_IOC_GETFLAGS || command == FS_IOC_FSGETXATTR) {
         get_flags(req, client, request.ino, command == FS_IOC_FSGETXATTR);
         return;

@@ -38,12 +38,11 @@ static void unlock(struct sleep_notice *notice)
 }
 
 /* Without the lock, the signal still comes, but delays nothing. */
-static int take_lock(sd_bus_message *reply, void *context, sd_bus_error *error)
+static int take_lock(sd_bus_message *reply, void *context, sd_bus_error *)
 {
     struct sleep_notice *notice = context;
     int fd;
 
-    (void)error;
     unlock(notice);
     if (!notice->is_imminent && sd_bus_message_read(reply, "h", &fd) > 0) {
         notice->lock_fd = fcntl(fd, F_DUPFD_CLOEXEC, STDERR_FILENO + 1);
@@ -59,12 +58,11 @@ static int request_lock(sd_bus *bus, struct sleep_notice *notice)
                                     "A mount must prepare for sleep", "delay");
 }
 
-static int on_signal(sd_bus_message *signal, void *context, sd_bus_error *error)
+static int on_signal(sd_bus_message *signal, void *context, sd_bus_error *)
 {
     struct sleep_notice *notice = context;
     int is_imminent;
 
-    (void)error;
     if (sd_bus_message_read(signal, "b", &is_imminent) > 0) {
         notice->is_imminent = is_imminent != 0;
         notice->tell(notice->context, notice->is_imminent);

@@ -259,13 +259,12 @@ enum s3_error handle_get_bucket_ownership_controls(struct s3_request *request)
     return s3_reply_xml(request, &xml);
 }
 
-static enum s3_error set_ownership(struct s3_request *request,
+static enum s3_error set_ownership(struct s3_request *,
                                    struct bucket *bucket,
                                    void *context)
 {
     const enum ownership *ownership = context;
 
-    (void)request;
     bucket->settings->ownership = *ownership;
     return has_acls(bucket) || !s3_acl_is_shared(bucket->settings->acl)
                ? S3_OK

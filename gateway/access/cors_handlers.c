@@ -22,11 +22,10 @@ enum s3_error handle_get_bucket_cors(struct s3_request *request)
     return S3_OK;
 }
 
-static enum s3_error set_cors(struct s3_request *request,
+static enum s3_error set_cors(struct s3_request *,
                               struct bucket *bucket,
                               void *text)
 {
-    (void)request;
     bucket->settings->cors = text;
     return S3_OK;
 }

@@ -127,13 +127,12 @@ enum s3_error handle_get_public_access_block(struct s3_request *request)
 }
 
 /* `context` points to the bits, or is NULL to delete the configuration. */
-static enum s3_error set_block(struct s3_request *request,
+static enum s3_error set_block(struct s3_request *,
                                struct bucket *bucket,
                                void *context)
 {
     const uint32_t *bits = context;
 
-    (void)request;
     bucket->settings->has_public_access_block = bits != nullptr;
     bucket->settings->public_access_block = bits != nullptr ? *bits : 0;
     return S3_OK;

@@ -208,13 +208,8 @@ mode_t s3_acl_bucket_mode(const Gabion__S3__Acl *acl)
            (grants_to_all(acl, PERMISSION_WRITE) ? 0033 : 0);
 }
 
-static enum s3_error keep_settings(struct s3_request *request,
-                                   struct bucket *bucket,
-                                   void *context)
+static enum s3_error keep_settings(struct s3_request *, struct bucket *, void *)
 {
-    (void)request;
-    (void)bucket;
-    (void)context;
     return S3_OK;
 }
 

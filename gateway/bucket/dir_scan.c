@@ -3,11 +3,8 @@
 #include <stdio.h>
 #include <string.h>
 
-bool dir_scan_needs_all(void *context, const char *name, mode_t type)
+bool dir_scan_needs_all(void *, const char *, mode_t)
 {
-    (void)context;
-    (void)name;
-    (void)type;
     return true;
 }
 

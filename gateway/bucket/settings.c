@@ -7,13 +7,12 @@
 #include "gateway/object/tags.h"
 #include "gateway/protocol/reply.h"
 
-static enum s3_error set_tags(struct s3_request *request,
+static enum s3_error set_tags(struct s3_request *,
                               struct bucket *bucket,
                               void *context)
 {
     const struct tags *tags = context;
 
-    (void)request;
     bucket->settings->tags = tags->pairs;
     bucket->settings->n_tags = tags->n_pairs;
     return S3_OK;

@@ -79,12 +79,11 @@ int default_lock_begin(struct store *store, const Gabion__S3__Bucket *settings)
 
 enum s3_error default_lock_mark(struct s3_request *request,
                                 struct bucket *bucket,
-                                void *context)
+                                void *)
 {
     Gabion__S3__NotificationStart *start;
     int rc;
 
-    (void)context;
     if (!retention_has_default(bucket->settings)) {
         return S3_OK;
     }

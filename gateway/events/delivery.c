@@ -37,11 +37,10 @@ void delivery_note_gap(struct delivery *delivery, const char *cause)
 /* ---------------------------------------------------------------- progress */
 
 /* feed_config.is_wanted, which also sees the changes outside the buckets. */
-static bool count_change(void *context, uint64_t parent, uint64_t ino)
+static bool count_change(void *context, uint64_t, uint64_t ino)
 {
     struct delivery *delivery = context;
 
-    (void)parent;
     delivery->n_passed++;
     return ino != delivery->progress_ino;
 }

@@ -68,18 +68,13 @@ int progress_store(const struct store *store, const struct progress *progress)
     return rc;
 }
 
-static bool wants_nothing(void *context, uint64_t parent, uint64_t ino)
+static bool wants_nothing(void *, uint64_t, uint64_t)
 {
-    (void)context;
-    (void)parent;
-    (void)ino;
     return false;
 }
 
-static int ignore_event(void *context, const struct feed_event *event)
+static int ignore_event(void *, const struct feed_event *)
 {
-    (void)context;
-    (void)event;
     return 0;
 }
 

@@ -29,23 +29,17 @@ bool webhook_client_accepts(const char *url)
     return is_valid;
 }
 
-static size_t discard(const char *data, size_t size, size_t n, void *context)
+static size_t discard(const char *, size_t size, size_t n, void *)
 {
-    (void)data;
-    (void)context;
     return size * n;
 }
 
 static int on_progress(void *worker,
-                       curl_off_t to_receive,
-                       curl_off_t received,
-                       curl_off_t to_send,
-                       curl_off_t sent)
+                       curl_off_t,
+                       curl_off_t,
+                       curl_off_t,
+                       curl_off_t)
 {
-    (void)to_receive;
-    (void)received;
-    (void)to_send;
-    (void)sent;
     return worker_is_stopping(worker);
 }
 

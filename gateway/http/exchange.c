@@ -303,9 +303,8 @@ static ssize_t produce_body(void *context,
 }
 
 /* An MHD_ContentReaderFreeCallback. The exchange may be gone. */
-static void end_wide_stream(void *context)
+static void end_wide_stream(void *)
 {
-    (void)context;
     n_wide_streams--;
 }
 
@@ -400,13 +399,12 @@ static bool is_folded(const char *name, const char *value)
 
 /* An MHD_KeyValueIterator. */
 static enum MHD_Result add_request_header(void *context,
-                                          enum MHD_ValueKind kind,
+                                          enum MHD_ValueKind,
                                           const char *name,
                                           const char *value)
 {
     struct header_list *list = context;
 
-    (void)kind;
     list->has_folded_line |= is_folded(name, value);
     list->headers[list->n++] =
         head_make_header(list->arena, name, value != nullptr ? value : "");

@@ -72,9 +72,9 @@ static void *on_request_line(void *context,
 
 /* An MHD_AccessHandlerCallback.
  * NOLINTNEXTLINE(readability-function-size) */
-static enum MHD_Result on_input(void *context,
-                                struct MHD_Connection *mhd,
-                                const char *path,
+static enum MHD_Result on_input(void *,
+                                struct MHD_Connection *,
+                                const char *,
                                 const char *method,
                                 const char *version,
                                 const char *data,
@@ -83,9 +83,6 @@ static enum MHD_Result on_input(void *context,
 {
     size_t size = *data_size;
 
-    (void)context;
-    (void)mhd;
-    (void)path;
     *data_size = 0;
     return *state != nullptr &&
                    exchange_advance(*state, method, version, data, size)
@@ -94,13 +91,11 @@ static enum MHD_Result on_input(void *context,
 }
 
 /* An MHD_RequestCompletedCallback. */
-static void on_request_end(void *context,
-                           struct MHD_Connection *mhd,
+static void on_request_end(void *,
+                           struct MHD_Connection *,
                            void **state,
                            enum MHD_RequestTerminationCode reason)
 {
-    (void)context;
-    (void)mhd;
     if (*state != nullptr) {
         exchange_finish(*state, reason == MHD_REQUEST_TERMINATED_COMPLETED_OK);
         *state = nullptr;
@@ -109,10 +104,8 @@ static void on_request_end(void *context,
 
 /* An MHD_LogCallback. Only the format is logged, because an argument may be a
  * URL with a signature. */
-static void on_log(void *context, const char *format, va_list args)
+static void on_log(void *, const char *format, va_list)
 {
-    (void)context;
-    (void)args;
     log_debug("libmicrohttpd: %.*s", (int)strcspn(format, "\n"), format);
 }
 

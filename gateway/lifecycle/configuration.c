@@ -35,11 +35,10 @@ enum s3_error handle_get_bucket_lifecycle(struct s3_request *request)
     return s3_reply_xml(request, &xml);
 }
 
-static enum s3_error set_rules(struct s3_request *request,
+static enum s3_error set_rules(struct s3_request *,
                                struct bucket *bucket,
                                void *lifecycle)
 {
-    (void)request;
     bucket->settings->lifecycle = lifecycle;
     return S3_OK;
 }

@@ -58,14 +58,13 @@ static void load_progress(struct pass *pass)
     }
 }
 
-static enum s3_error set_progress(struct s3_request *request,
+static enum s3_error set_progress(struct s3_request *,
                                   struct bucket *bucket,
                                   void *context)
 {
     Gabion__S3__Lifecycle *stored = bucket->settings->lifecycle;
     struct pass *pass = context;
 
-    (void)request;
     if (!pass_has_rules_of(pass, bucket)) {
         return S3_NO_SUCH_LIFECYCLE_CONFIGURATION;
     }

@@ -125,14 +125,13 @@ static int visit_upload(struct upload_expiry *expiry,
 }
 
 static int visit_bucket(struct upload_expiry *expiry,
-                        uint64_t parent,
+                        uint64_t,
                         const struct fs_list_entry *entry)
 {
     uint64_t uploads;
     int rc = bucket_find_reserved(expiry->store, entry->info.ino,
                                   UPLOAD_DIRS_NAME, &uploads);
 
-    (void)parent;
     if (rc == 0) {
         rc = visit_subdirectories(expiry, uploads, visit_upload);
     }

@@ -20,13 +20,12 @@ enum s3_error handle_get_object_tagging(struct s3_request *request)
         request, (struct tags){ object.record->tags, object.record->n_tags });
 }
 
-static enum s3_error set_tags(struct s3_request *request,
+static enum s3_error set_tags(struct s3_request *,
                               struct object *object,
                               void *context)
 {
     const struct tags *tags = context;
 
-    (void)request;
     object->record->tags = tags->pairs;
     object->record->n_tags = tags->n_pairs;
     return S3_OK;

@@ -72,13 +72,12 @@ static void on_text(void *context, const char *data, int size)
     text_add_bytes(&builder->text, data, (size_t)size);
 }
 
-static void on_end(void *context, const char *name)
+static void on_end(void *context, const char *)
 {
     struct tree_builder *builder = context;
     const struct text *text = &builder->text;
     struct xml_node *node;
 
-    (void)name;
     if (builder->has_failed) {
         return;
     }
@@ -89,15 +88,11 @@ static void on_end(void *context, const char *name)
 }
 
 static void on_doctype(void *context,
-                       const char *name,
-                       const char *system_id,
-                       const char *public_id,
-                       int has_subset)
+                       const char *,
+                       const char *,
+                       const char *,
+                       int)
 {
-    (void)name;
-    (void)system_id;
-    (void)public_id;
-    (void)has_subset;
     fail(context);
 }
 

@@ -474,10 +474,9 @@ static int check_read_trash(const struct authorizer *authorizer,
 
 /* This reply is filtered in the same way. */
 static int check_list_quotas(const struct authorizer *authorizer,
-                             const Gabion__ListQuotasRequest *request,
+                             const Gabion__ListQuotasRequest *,
                              struct errmsg *why)
 {
-    (void)request;
     return check_ino(authorizer, authorizer->confines->root, why);
 }
 
@@ -625,10 +624,9 @@ static int check_reserve(const struct authorizer *authorizer,
 }
 
 static int check_admit_policy(const struct authorizer *authorizer,
-                              const void *request,
+                              const void *,
                               struct errmsg *why)
 {
-    (void)request;
     return check_writer(authorizer, why);
 }
 
@@ -652,13 +650,10 @@ static int check_get_key(const struct authorizer *authorizer,
 }
 
 /* For requests that reveal nothing about files. */
-static int check_nothing(const struct authorizer *authorizer,
-                         const void *request,
-                         struct errmsg *why)
+static int check_nothing(const struct authorizer *,
+                         const void *,
+                         struct errmsg *)
 {
-    (void)authorizer;
-    (void)request;
-    (void)why;
     return 0;
 }
 

@@ -61,9 +61,8 @@ static struct call_cost cost_of_get(const Gabion__GetBlockRequest *request)
     return (struct call_cost){ CALL_READ, 1 + request->n_more, bytes };
 }
 
-static struct call_cost cost_of_verify(const void *request)
+static struct call_cost cost_of_verify(const void *)
 {
-    (void)request;
     return (struct call_cost){ CALL_READ, 1, VERIFY_BYTES };
 }
 
@@ -77,21 +76,18 @@ static struct call_cost cost_of_inspect(const Gabion__InspectRequest *request)
     return (struct call_cost){ CALL_METADATA, request->n_query, 0 };
 }
 
-static struct call_cost one_write(const void *request)
+static struct call_cost one_write(const void *)
 {
-    (void)request;
     return (struct call_cost){ CALL_WRITE, 1, 0 };
 }
 
-static struct call_cost one_query(const void *request)
+static struct call_cost one_query(const void *)
 {
-    (void)request;
     return (struct call_cost){ CALL_METADATA, 1, 0 };
 }
 
-static struct call_cost no_cost(const void *request)
+static struct call_cost no_cost(const void *)
 {
-    (void)request;
     return (struct call_cost){ .ops = 0 };
 }
 

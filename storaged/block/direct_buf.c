@@ -27,9 +27,8 @@ void direct_buf_set_limit(uint64_t size)
         size < ARENA_SIZE ? UINT64_MAX << size / DIRECT_BUF_SIZE : 0;
 }
 
-static void release(struct buf *buf, void *context)
+static void release(struct buf *buf, void *)
 {
-    (void)context;
     LOCK_GUARD(&arena.lock);
     arena.used &= ~(UINT64_C(1) << (buf->data - arena.first) / DIRECT_BUF_SIZE);
     arena.released_ms = clock_mono_ms();

@@ -36,12 +36,11 @@ static int get(struct source_io *io, struct block_op *op)
 }
 
 static void start(struct block_io *base,
-                  struct block_queue *queue,
+                  struct block_queue *,
                   struct block_op *op)
 {
     struct source_io *io = (struct source_io *)base;
 
-    (void)queue;
     for (size_t i = 0;
          i < io->n_sources && op->type == BLOCK_GET && is_home(op); i++) {
         block_source_prefetch(io->sources[i], &op->key, op->offset, op->length);
@@ -51,15 +50,11 @@ static void start(struct block_io *base,
     io->last = (struct block_op **)&op->impl;
 }
 
-static int wait(struct block_io *base,
-                struct block_queue *queue,
-                int64_t deadline_ms)
+static int wait(struct block_io *base, struct block_queue *, int64_t)
 {
     struct source_io *io = (struct source_io *)base;
     struct block_op *op = io->first;
 
-    (void)queue;
-    (void)deadline_ms;
     if (op == nullptr) {
         return -ETIMEDOUT;
     }
@@ -72,16 +67,12 @@ static int wait(struct block_io *base,
     return 0;
 }
 
-static void cancel(struct block_io *base, struct block_op *op)
+static void cancel(struct block_io *, struct block_op *)
 {
-    (void)base;
-    (void)op;
 }
 
-static bool is_up(struct block_io *base, uint32_t node)
+static bool is_up(struct block_io *, uint32_t)
 {
-    (void)base;
-    (void)node;
     return true;
 }
 

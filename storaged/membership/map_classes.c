@@ -47,9 +47,8 @@ static bool may_lend(const Gabion__Node *node, uint32_t disk_class)
            (may_hold(node, disk_class) && map_place_is_usable(node));
 }
 
-static bool is_usable(const Gabion__Node *node, uint32_t disk_class)
+static bool is_usable(const Gabion__Node *node, uint32_t)
 {
-    (void)disk_class;
     return map_place_is_usable(node);
 }
 

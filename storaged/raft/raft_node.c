@@ -209,9 +209,8 @@ uint32_t raft_node_heard_leader(struct raft_node *node, uint32_t group)
 
 /* ----------------------------------------------------- leadership transfer */
 
-static int transfer(struct raft_group *group, uint64_t now_ms, void *context)
+static int transfer(struct raft_group *group, uint64_t now_ms, void *)
 {
-    (void)context;
     return raft_group_transfer(group, now_ms, 0);
 }
 

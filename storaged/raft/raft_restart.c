@@ -208,22 +208,20 @@ static void wait_for_repair(struct node_replica *replica, const char *why)
     node_note_due(replica);
 }
 
-static bool run_wait(struct raft_node *node, struct node_job *job)
+static bool run_wait(struct raft_node *, struct node_job *job)
 {
     const struct add_job *add = (const struct add_job *)job;
 
-    (void)node;
     job->rc = 0;
     wait_for_repair(add->replica, add->msg->text);
     add->msg->text[0] = '\0';
     return true;
 }
 
-static bool run_erase(struct raft_node *node, struct node_job *job)
+static bool run_erase(struct raft_node *, struct node_job *job)
 {
     const struct add_job *add = (const struct add_job *)job;
 
-    (void)node;
     job->rc = 0;
     erase(add->replica);
     return true;

@@ -54,11 +54,10 @@ struct db_scrubber {
 };
 
 /* page_watch_cb */
-static void on_damage(void *context, const char *why)
+static void on_damage(void *context, const char *)
 {
     struct db_scrubber *scrubber = context;
 
-    (void)why;
     atomic_store(&scrubber->needs_restart, true);
 }
 

@@ -279,9 +279,8 @@ uint64_t page_cache_pinned_size(void)
 
 /* -------------------------------------------------------- SQLite's methods */
 
-static int cache_init(void *argument)
+static int cache_init(void *)
 {
-    (void)argument;
     return SQLITE_OK;
 }
 

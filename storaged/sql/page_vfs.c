@@ -360,15 +360,13 @@ static int main_shm_lock(sqlite3_file *base, int first, int n, int flags)
                          first, n, flags);
 }
 
-static void main_shm_barrier(sqlite3_file *base)
+static void main_shm_barrier(sqlite3_file *)
 {
-    (void)base;
     atomic_thread_fence(memory_order_seq_cst);
 }
 
-static int main_shm_unmap(sqlite3_file *base, int deletes)
+static int main_shm_unmap(sqlite3_file *base, int)
 {
-    (void)deletes;
     page_shm_unmap(&handle_of(base)->file->shm, &handle_of(base)->user);
     return SQLITE_OK;
 }

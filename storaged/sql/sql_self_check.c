@@ -92,9 +92,8 @@ static int truncate_file(sqlite3_file *base, sqlite3_int64 size)
     return SQLITE_OK;
 }
 
-static int sync_file(sqlite3_file *base, int flags)
+static int sync_file(sqlite3_file *base, int)
 {
-    (void)flags;
     record(((struct file *)base)->sync_letter);
     return SQLITE_OK;
 }
@@ -105,9 +104,8 @@ static int get_size(sqlite3_file *base, sqlite3_int64 *ret_size)
     return SQLITE_OK;
 }
 
-static int control_file(sqlite3_file *base, int op, void *argument)
+static int control_file(sqlite3_file *, int op, void *)
 {
-    (void)base, (void)argument;
     if (op == SQLITE_FCNTL_COMMIT_PHASETWO || op == SQLITE_FCNTL_CKPT_START) {
         record(op == SQLITE_FCNTL_CKPT_START ? 'K' : 'C');
     }
@@ -117,18 +115,16 @@ static int control_file(sqlite3_file *base, int op, void *argument)
 static int map_index(sqlite3_file *base,
                      int region,
                      int size,
-                     int extends,
+                     int,
                      void volatile **ret_memory)
 {
-    (void)extends;
     *ret_memory = ((struct file *)base)->index;
     return region == 0 && size <= FILE_SIZE_MAX ? SQLITE_OK
                                                 : SQLITE_IOERR_SHMMAP;
 }
 
-static int lock_index(sqlite3_file *base, int first, int n, int flags)
+static int lock_index(sqlite3_file *, int first, int n, int flags)
 {
-    (void)base;
     if (page_shm_precedes_overwrite(first, n, flags)) {
         record('L');
     }
@@ -136,40 +132,35 @@ static int lock_index(sqlite3_file *base, int first, int n, int flags)
 }
 
 /* For the methods that need only return 0, which is SQLITE_OK. */
-static int return_zero(sqlite3_file *base)
+static int return_zero(sqlite3_file *)
 {
-    (void)base;
     return 0;
 }
 
-static int ignore_number(sqlite3_file *base, int number)
+static int ignore_number(sqlite3_file *, int)
 {
-    (void)base, (void)number;
     return SQLITE_OK;
 }
 
-static int find_no_lock(sqlite3_file *base, int *ret_is_held)
+static int find_no_lock(sqlite3_file *, int *ret_is_held)
 {
-    (void)base;
     *ret_is_held = 0;
     return SQLITE_OK;
 }
 
-static int get_characteristics(sqlite3_file *base)
+static int get_characteristics(sqlite3_file *)
 {
-    (void)base;
     return SQLITE_IOCAP_POWERSAFE_OVERWRITE;
 }
 
-static void order_nothing(sqlite3_file *base)
+static void order_nothing(sqlite3_file *)
 {
-    (void)base;
 }
 
 /* ------------------------------------------------------------------ the VFS */
 
-static int open_file(sqlite3_vfs *vfs,
-                     const char *name,
+static int open_file(sqlite3_vfs *,
+                     const char *,
                      sqlite3_file *base,
                      int flags,
                      int *ret_flags)
@@ -195,7 +186,6 @@ static int open_file(sqlite3_vfs *vfs,
     };
     struct file *file = (struct file *)base;
 
-    (void)vfs, (void)name;
     memset(file, 0, sizeof *file);
     base->pMethods = &methods;
     if ((flags & (SQLITE_OPEN_MAIN_DB | SQLITE_OPEN_WAL)) != 0) {
@@ -208,28 +198,19 @@ static int open_file(sqlite3_vfs *vfs,
     return SQLITE_OK;
 }
 
-static int delete_nothing(sqlite3_vfs *vfs, const char *name, int syncs)
+static int delete_nothing(sqlite3_vfs *, const char *, int)
 {
-    (void)vfs, (void)name, (void)syncs;
     return SQLITE_OK;
 }
 
-static int find_no_file(sqlite3_vfs *vfs,
-                        const char *name,
-                        int flags,
-                        int *ret_exists)
+static int find_no_file(sqlite3_vfs *, const char *, int, int *ret_exists)
 {
-    (void)vfs, (void)name, (void)flags;
     *ret_exists = 0;
     return SQLITE_OK;
 }
 
-static int copy_name(sqlite3_vfs *vfs,
-                     const char *name,
-                     int size,
-                     char *ret_path)
+static int copy_name(sqlite3_vfs *, const char *name, int size, char *ret_path)
 {
-    (void)vfs;
     (void)sqlite3_snprintf(size, ret_path, "%s", name);
     return SQLITE_OK;
 }

@@ -53,9 +53,8 @@ static void make_write(struct change *c, uint64_t ino)
     c->commit.n_file = c->file.n_extent = 1;
 }
 
-static void make_rename(struct change *c, uint64_t ino)
+static void make_rename(struct change *c, uint64_t)
 {
-    (void)ino;
     gabion__rename__init(c->op.rename = &c->rename);
     c->op.body_case = GABION__OP__BODY_RENAME;
     c->rename.parent = c->rename.new_parent = META_ROOT_INO;
@@ -63,9 +62,8 @@ static void make_rename(struct change *c, uint64_t ino)
     c->rename.new_name = meta_fixture_bytes(c->names[1]);
 }
 
-static void make_unlink(struct change *c, uint64_t ino)
+static void make_unlink(struct change *c, uint64_t)
 {
-    (void)ino;
     gabion__unlink__init(c->op.unlink = &c->unlink);
     c->op.body_case = GABION__OP__BODY_UNLINK;
     c->unlink.parent = META_ROOT_INO;

@@ -300,36 +300,30 @@ static struct stat attributes(fuse_ino_t ino)
                           .st_size = ino == DISK ? disk_size : 0 };
 }
 
-static void on_init(void *context, struct fuse_conn_info *connection)
+static void on_init(void *, struct fuse_conn_info *connection)
 {
-    (void)context;
     connection->max_background = connection->congestion_threshold = 128;
 }
 
-static void on_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
+static void on_lookup(fuse_req_t req, fuse_ino_t, const char *name)
 {
     fuse_ino_t ino = strcmp(name, "disk") == 0      ? DISK
                      : strcmp(name, "control") == 0 ? CONTROL
                                                     : 0;
 
-    (void)parent;
     fuse_reply_entry(
         req, &(struct fuse_entry_param){ ino, 0, attributes(ino), 1e6, 1e6 });
 }
 
-static void on_getattr(fuse_req_t req,
-                       fuse_ino_t ino,
-                       struct fuse_file_info *file)
+static void on_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *)
 {
     struct stat status = attributes(ino);
 
-    (void)file;
     fuse_reply_attr(req, &status, 1e6);
 }
 
-static void on_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
+static void on_open(fuse_req_t req, fuse_ino_t, struct fuse_file_info *file)
 {
-    (void)ino;
     file->direct_io = 1;
     fuse_reply_open(req, file);
 }
@@ -338,11 +332,10 @@ static void on_read(fuse_req_t req,
                     fuse_ino_t ino,
                     size_t size,
                     off_t offset,
-                    struct fuse_file_info *file)
+                    struct fuse_file_info *)
 {
     char text[256];
 
-    (void)file;
     if (ino == DISK) {
         enqueue(req, READ, offset, size);
         return;
@@ -360,11 +353,10 @@ static void on_write(fuse_req_t req,
                      const char *data,
                      size_t size,
                      off_t offset,
-                     struct fuse_file_info *file)
+                     struct fuse_file_info *)
 {
     char text[64] = "";
 
-    (void)file;
     if (ino == DISK) {
         if (enqueue(req, WRITE, offset, size)) {
             store(data, size, (size_t)offset);
@@ -376,14 +368,8 @@ static void on_write(fuse_req_t req,
     }
 }
 
-static void on_fsync(fuse_req_t req,
-                     fuse_ino_t ino,
-                     int data_only,
-                     struct fuse_file_info *file)
+static void on_fsync(fuse_req_t req, fuse_ino_t, int, struct fuse_file_info *)
 {
-    (void)ino;
-    (void)data_only;
-    (void)file;
     enqueue(req, FLUSH, 0, 0);
 }
 

@@ -226,15 +226,13 @@ static uint32_t part_size(off_t offset, off_t end)
 }
 
 static void op_read(fuse_req_t req,
-                    fuse_ino_t ino,
+                    fuse_ino_t,
                     size_t size,
                     off_t offset,
-                    struct fuse_file_info *info)
+                    struct fuse_file_info *)
 {
     off_t end = MIN(offset + (off_t)size, file_stat.st_size);
 
-    (void)ino;
-    (void)info;
     require(size <= TRANSFER_MAX, "serve so large a read");
     if (read_buffer == nullptr) {
         read_buffer = allocate(TRANSFER_MAX);
@@ -253,15 +251,12 @@ static void op_read(fuse_req_t req,
 }
 
 static void op_write(fuse_req_t req,
-                     fuse_ino_t ino,
+                     fuse_ino_t,
                      const char *bytes,
                      size_t size,
-                     off_t offset,
-                     struct fuse_file_info *info)
+                     off_t,
+                     struct fuse_file_info *)
 {
-    (void)ino;
-    (void)offset;
-    (void)info;
     require(size <= TRANSFER_MAX, "serve so large a write");
     (void)pthread_mutex_lock(&log_lock);
     unsynced.request.size = (uint32_t)size;
@@ -287,16 +282,10 @@ static void wait_for_quorum_locked(struct pollfd fds[N_SERVERS])
     }
 }
 
-static void op_fsync(fuse_req_t req,
-                     fuse_ino_t ino,
-                     int is_data_only,
-                     struct fuse_file_info *info)
+static void op_fsync(fuse_req_t req, fuse_ino_t, int, struct fuse_file_info *)
 {
     struct pollfd fds[N_SERVERS];
 
-    (void)ino;
-    (void)is_data_only;
-    (void)info;
     (void)pthread_mutex_lock(&log_lock);
     unsynced.request.is_write = true;
     for (int i = 0; i < N_SERVERS; i++) {
@@ -312,14 +301,13 @@ static void op_fsync(fuse_req_t req,
     fuse_reply_err(req, 0);
 }
 
-static void op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
+static void op_lookup(fuse_req_t req, fuse_ino_t, const char *name)
 {
     const struct fuse_entry_param entry = { .ino = FILE_INO,
                                             .attr = file_stat,
                                             .attr_timeout = CACHE_SECONDS,
                                             .entry_timeout = CACHE_SECONDS };
 
-    (void)parent;
     if (strcmp(name, "big") == 0) {
         fuse_reply_entry(req, &entry);
     } else {
@@ -327,14 +315,11 @@ static void op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
     }
 }
 
-static void op_getattr(fuse_req_t req,
-                       fuse_ino_t ino,
-                       struct fuse_file_info *info)
+static void op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *)
 {
     static const struct stat root = { .st_mode = S_IFDIR | 0755,
                                       .st_nlink = 2 };
 
-    (void)info;
     fuse_reply_attr(req, ino == FILE_INO ? &file_stat : &root, CACHE_SECONDS);
 }
 

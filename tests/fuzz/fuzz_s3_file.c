@@ -35,15 +35,11 @@ int __wrap_client_check_path(struct rpc_client *rpc,
                              const char *path,
                              struct errmsg *why);
 
-int __wrap_client_check_path(struct rpc_client *rpc,
-                             const struct cluster_map *map,
-                             const char *path,
-                             struct errmsg *why)
+int __wrap_client_check_path(struct rpc_client *,
+                             const struct cluster_map *,
+                             const char *,
+                             struct errmsg *)
 {
-    (void)rpc;
-    (void)map;
-    (void)path;
-    (void)why;
     return 0;
 }
 

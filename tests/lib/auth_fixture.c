@@ -54,23 +54,17 @@ int __wrap_http_read(struct http_request *request,
     return 0;
 }
 
-void __wrap_http_set_header(struct http_request *request,
-                            const char *name,
-                            const char *value)
+void __wrap_http_set_header(struct http_request *, const char *, const char *)
 {
-    (void)request;
-    (void)name;
-    (void)value;
 }
 
-enum s3_error __wrap_users_find_key(struct s3_request *request,
+enum s3_error __wrap_users_find_key(struct s3_request *,
                                     const char *access_key,
                                     const struct user **ret_user,
                                     char *ret_secret)
 {
     static const struct user user = { .id = 1, .name = "example", .path = "" };
 
-    (void)request;
     if (strcmp(access_key, AUTH_FIXTURE_KEY) != 0) {
         return S3_INVALID_ACCESS_KEY_ID;
     }
@@ -79,13 +73,10 @@ enum s3_error __wrap_users_find_key(struct s3_request *request,
     return S3_OK;
 }
 
-enum s3_error __wrap_users_pace(struct s3_request *request,
-                                enum users_direction direction,
-                                size_t size)
+enum s3_error __wrap_users_pace(struct s3_request *,
+                                enum users_direction,
+                                size_t)
 {
-    (void)request;
-    (void)direction;
-    (void)size;
     return S3_OK;
 }
 

@@ -280,9 +280,8 @@ uint64_t __wrap_session_number(struct session *session)
 }
 
 typeof(session_alive_until) __wrap_session_alive_until;
-int64_t __wrap_session_alive_until(struct session *session)
+int64_t __wrap_session_alive_until(struct session *)
 {
-    (void)session;
     return INT64_MAX;
 }
 
@@ -294,104 +293,74 @@ uint64_t __wrap_session_last_deferred(struct session *session)
 }
 
 typeof(session_message_limit) __wrap_session_message_limit;
-uint64_t __wrap_session_message_limit(struct session *session,
-                                      uint64_t ino,
+uint64_t __wrap_session_message_limit(struct session *,
+                                      uint64_t,
                                       uint64_t first,
-                                      bool is_interleaved)
+                                      bool)
 {
-    (void)is_interleaved;
-    (void)session;
-    (void)ino;
     return first + FAKE_MESSAGE_NAMES - 1;
 }
 
 typeof(session_awaiting) __wrap_session_awaiting;
-uint64_t __wrap_session_awaiting(struct session *session,
-                                 uint64_t ino,
-                                 uint64_t version)
+uint64_t __wrap_session_awaiting(struct session *, uint64_t, uint64_t)
 {
-    (void)session;
-    (void)ino;
-    (void)version;
     return 0;
 }
 
 typeof(session_last_deferred_on) __wrap_session_last_deferred_on;
-uint64_t __wrap_session_last_deferred_on(struct session *session,
-                                         uint64_t ino,
-                                         uint64_t last)
+uint64_t __wrap_session_last_deferred_on(struct session *, uint64_t, uint64_t)
 {
-    (void)session;
-    (void)ino;
-    (void)last;
     return 0;
 }
 
 typeof(session_promise) __wrap_session_promise;
-bool __wrap_session_promise(struct session *session,
-                            uint32_t shard,
-                            uint64_t size,
-                            bool destroys)
+bool __wrap_session_promise(struct session *, uint32_t, uint64_t, bool)
 {
-    (void)session, (void)shard, (void)size, (void)destroys;
     return true;
 }
 
 typeof(session_promise_end) __wrap_session_promise_end;
-void __wrap_session_promise_end(struct session *session,
-                                uint32_t shard,
-                                uint64_t size)
+void __wrap_session_promise_end(struct session *, uint32_t, uint64_t)
 {
-    (void)session, (void)shard, (void)size;
 }
 
 typeof(session_promise_broken) __wrap_session_promise_broken;
-void __wrap_session_promise_broken(struct session *session,
-                                   uint64_t position,
-                                   int rc,
-                                   bool is_lost)
+void __wrap_session_promise_broken(struct session *, uint64_t, int, bool)
 {
-    (void)session, (void)position, (void)rc, (void)is_lost;
 }
 
 typeof(session_n_data_losses) __wrap_session_n_data_losses;
-uint64_t __wrap_session_n_data_losses(struct session *session)
+uint64_t __wrap_session_n_data_losses(struct session *)
 {
-    (void)session;
     return 0;
 }
 
 typeof(session_order_get) __wrap_session_order_get;
-struct session_order __wrap_session_order_get(struct session *session)
+struct session_order __wrap_session_order_get(struct session *)
 {
-    (void)session;
     return (struct session_order){ .shard = SESSION_NO_SHARD, .first = 1 };
 }
 
 typeof(session_order_hold) __wrap_session_order_hold;
-bool __wrap_session_order_hold(struct session *session, uint32_t shard)
+bool __wrap_session_order_hold(struct session *, uint32_t)
 {
-    (void)session, (void)shard;
     return true;
 }
 
 typeof(session_order_release) __wrap_session_order_release;
-void __wrap_session_order_release(struct session *session)
+void __wrap_session_order_release(struct session *)
 {
-    (void)session;
 }
 
 typeof(session_order_await_turn) __wrap_session_order_await_turn;
-int __wrap_session_order_await_turn(struct session *session, uint32_t shard)
+int __wrap_session_order_await_turn(struct session *, uint32_t)
 {
-    (void)session, (void)shard;
     return 0;
 }
 
 typeof(session_flush_all) __wrap_session_flush_all;
-int __wrap_session_flush_all(struct session *session)
+int __wrap_session_flush_all(struct session *)
 {
-    (void)session;
     return 0;
 }
 
@@ -658,14 +627,13 @@ static int pack_extent(struct file_meta *meta,
     return rc;
 }
 
-static int pack(struct file_meta *meta, uint64_t ino, uint64_t end)
+static int pack(struct file_meta *meta, uint64_t ino, uint64_t)
 {
     struct file_fake *fake = fake_of(meta);
     struct fake_inode *inode = &fake->inodes[ino];
     uint64_t size = 0;
     int rc = 0;
 
-    (void)end;
     (void)pthread_mutex_lock(&fake->meta_lock);
     fake->counts.n_packs++;
     for (size_t i = 0; i < inode->n; i++) {
@@ -695,21 +663,18 @@ void file_shard_connect(struct file_meta *meta)
 
 /* No mount here replays a journal. */
 typeof(session_is_replay) __wrap_session_is_replay;
-bool __wrap_session_is_replay(struct session *session)
+bool __wrap_session_is_replay(struct session *)
 {
-    (void)session;
     return false;
 }
 
 typeof(session_stop_replay) __wrap_session_stop_replay;
-void __wrap_session_stop_replay(struct session *session, int rc)
+void __wrap_session_stop_replay(struct session *, int)
 {
-    (void)session, (void)rc;
 }
 
 typeof(session_check_replayed) __wrap_session_check_replayed;
-int __wrap_session_check_replayed(struct session *session, int rc)
+int __wrap_session_check_replayed(struct session *, int)
 {
-    (void)session, (void)rc;
     return 0;
 }

@@ -42,9 +42,8 @@ int __wrap_meta_client_read_dir(struct meta_client *client,
                                 const Gabion__ReadDirRequest *query,
                                 Gabion__ReadDirReply **ret_reply);
 
-int __wrap_file_store_commit(struct file_store *store, uint32_t shard)
+int __wrap_file_store_commit(struct file_store *, uint32_t shard)
 {
-    (void)store;
     committed = shard;
     (void)__atomic_add_fetch(&n_commits, 1, __ATOMIC_SEQ_CST);
     if (when_committing != nullptr) {
@@ -53,67 +52,52 @@ int __wrap_file_store_commit(struct file_store *store, uint32_t shard)
     return 0;
 }
 
-int __wrap_file_store_commit_before(struct file_store *store,
-                                    uint64_t op_position)
+int __wrap_file_store_commit_before(struct file_store *store, uint64_t)
 {
-    (void)op_position;
     return __wrap_file_store_commit(store, UINT32_MAX);
 }
 
-int __wrap_file_store_commit_closed(struct file_store *store, uint64_t ino)
+int __wrap_file_store_commit_closed(struct file_store *, uint64_t ino)
 {
-    (void)store;
     exposed = ino;
     return 0;
 }
 
-bool __wrap_file_store_has_buffered(struct file_store *store, uint64_t ino)
+bool __wrap_file_store_has_buffered(struct file_store *, uint64_t)
 {
-    (void)store;
-    (void)ino;
     return false;
 }
 
-bool __wrap_file_store_has_closed(struct file_store *store)
+bool __wrap_file_store_has_closed(struct file_store *)
 {
-    (void)store;
     return false;
 }
 
-int __wrap_file_store_hand_over(struct file_store *store, uint64_t flushed)
+int __wrap_file_store_hand_over(struct file_store *, uint64_t)
 {
-    (void)flushed;
-    (void)store;
     return 0;
 }
 
-int __wrap_file_store_refusal(struct file_store *store)
+int __wrap_file_store_refusal(struct file_store *)
 {
-    (void)store;
     return 0;
 }
 
-void __wrap_file_store_disowned(struct file_store *store, uint64_t ino)
+void __wrap_file_store_disowned(struct file_store *, uint64_t)
 {
-    (void)store;
-    (void)ino;
 }
 
-void __wrap_file_store_discard(struct file_store *store, uint64_t ino)
+void __wrap_file_store_discard(struct file_store *, uint64_t)
 {
-    (void)store;
-    (void)ino;
 }
 
-void __wrap_file_store_note_removal(struct file_store *store, uint64_t ino)
+void __wrap_file_store_note_removal(struct file_store *, uint64_t)
 {
-    (void)store;
-    (void)ino;
 }
 
 /* The directory has a file, "old", and a directory, "sub". */
-int __wrap_meta_client_read_dir(struct meta_client *client,
-                                const Gabion__ReadDirRequest *query,
+int __wrap_meta_client_read_dir(struct meta_client *,
+                                const Gabion__ReadDirRequest *,
                                 Gabion__ReadDirReply **ret_reply)
 {
     static uint8_t names[2][3] = { { 'o', 'l', 'd' }, { 's', 'u', 'b' } };
@@ -123,8 +107,6 @@ int __wrap_meta_client_read_dir(struct meta_client *client,
     uint8_t packed[128];
     size_t size;
 
-    (void)client;
-    (void)query;
     if (when_listing != nullptr) {
         when_listing();
     }
@@ -151,47 +133,38 @@ int __wrap_meta_client_read_dir(struct meta_client *client,
 
 /* ----------------------------------------------------------------- fixture */
 
-static bool is_open(void *context, uint64_t ino)
+static bool is_open(void *, uint64_t)
 {
-    (void)context;
-    (void)ino;
     return false;
 }
 
-static void alive(void *context, int64_t until_ms)
+static void alive(void *, int64_t until_ms)
 {
-    (void)context;
     (void)until_ms; /* the fake's sessions live for milliseconds */
 }
 
-static void deferred(void *context, size_t n_queued)
+static void deferred(void *, size_t n_queued)
 {
-    (void)context;
     leases_op_deferred(leases, n_queued);
 }
 
-static void refused(void *context, const Gabion__Op *op, int rc)
+static void refused(void *, const Gabion__Op *op, int rc)
 {
-    (void)context;
     leases_op_rejected(leases, op, rc);
 }
 
-static void arrived(void *context, const uint64_t *inos, size_t n)
+static void arrived(void *, const uint64_t *inos, size_t n)
 {
-    (void)context;
     inode_deferred_done(inodes, inos, n);
 }
 
-static void lost(void *context, uint64_t number)
+static void lost(void *, uint64_t)
 {
-    (void)context;
-    (void)number;
     leases_session_lost(leases);
 }
 
-static int flush_deferred(void *context, uint64_t ino)
+static int flush_deferred(void *, uint64_t ino)
 {
-    (void)context;
     return leases_flush_inode(leases, ino);
 }
 

@@ -8,27 +8,23 @@
 struct meta_fixture shards[N_SHARDS];
 struct slot_mover mover;
 
-static void host_call(void *context,
+static void host_call(void *,
                       uint64_t tag,
-                      uint32_t shard,
+                      uint32_t,
                       const Gabion__TxnRequest *request)
 {
-    (void)context;
-    (void)shard;
     ck_assert_ptr_null(mover.request);
     mover.request = meta_reply_copy(&request->base);
     mover.tag = tag;
 }
 
-static int host_list(void *context, struct txn_records *ret_records)
+static int host_list(void *, struct txn_records *ret_records)
 {
-    (void)context;
     return meta_read_txns(shards[mover.from].reader, ret_records);
 }
 
-static bool host_find_move(void *context, struct txn_move *ret_move)
+static bool host_find_move(void *, struct txn_move *ret_move)
 {
-    (void)context;
     *ret_move = mover.move;
     return true;
 }

@@ -101,11 +101,10 @@ static void answer_key(struct rpc_request *request, void *context)
     rpc_reply(request, &reply.base, nullptr, 0, 0);
 }
 
-static void answer_map(struct rpc_request *request, void *context)
+static void answer_map(struct rpc_request *request, void *)
 {
     Gabion__GetMapReply reply;
 
-    (void)context;
     gabion__get_map_reply__init(&reply);
     reply.map = cluster_map_encode(map);
     rpc_reply(request, &reply.base, nullptr, 0, 0);

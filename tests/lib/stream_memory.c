@@ -15,11 +15,10 @@ static int append(void *context,
                   const void *data,
                   size_t size,
                   const struct stream_mark *mark,
-                  struct errmsg *msg)
+                  struct errmsg *)
 {
     struct stream_memory *memory = context;
 
-    (void)msg;
     assert(size <= sizeof memory->bytes - memory->size);
     assert(memory->n_ends < sizeof memory->ends / sizeof *memory->ends);
     memcpy(memory->bytes + memory->size, data, size);
@@ -35,11 +34,10 @@ static int take(void *context,
                 void *data,
                 size_t size,
                 size_t *ret_size,
-                struct errmsg *msg)
+                struct errmsg *)
 {
     struct stream_memory *memory = context;
 
-    (void)msg;
     *ret_size = MIN(MIN(size, 50), memory->size - memory->offset);
     memcpy(data, memory->bytes + memory->offset, *ret_size);
     memory->offset += *ret_size;

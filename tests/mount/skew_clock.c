@@ -89,11 +89,10 @@ int skewed_clock_gettime(clockid_t id, struct timespec *ret_now)
     return rc;
 }
 
-int skewed_gettimeofday(struct timeval *ret_now, void *zone)
+int skewed_gettimeofday(struct timeval *ret_now, void *)
 {
     struct timespec now;
 
-    (void)zone;
     (void)skewed_clock_gettime(CLOCK_REALTIME, &now);
     *ret_now = (struct timeval){ now.tv_sec, now.tv_nsec / 1000 };
     return 0;

@@ -125,10 +125,8 @@ int apply_park(struct apply *apply, const struct apply_step *steps, size_t n)
 
 /* An op_queue_failed_cb. The step that removes a directory reports that it is
  * missing. */
-static int skip_mark(void *context, const void *subject, int rc)
+static int skip_mark(void *, const void *, int rc)
 {
-    (void)context;
-    (void)subject;
     return rc == -ENOENT ? 0 : rc;
 }
 

@@ -41,14 +41,13 @@ static unsigned file_of(const char *suffix)
     return *suffix == '\0' ? BACKUP_HAS_FOLDER : 0;
 }
 
-static int note_file(void *context, const char *name, uint64_t size)
+static int note_file(void *context, const char *name, uint64_t)
 {
     struct archive *archive = context;
     struct backup_id id;
     const char *suffix = manifest_parse_name(name, &id);
     struct backup *backup;
 
-    (void)size;
     if (suffix == nullptr || file_of(suffix) == 0 || id.number == 0 ||
         id.number > INT32_MAX) {
         return 0;

@@ -18,14 +18,13 @@ struct sweep {
     struct errmsg *msg; /* borrowed */
 };
 
-static int sweep_file(void *context, const char *name, uint64_t size)
+static int sweep_file(void *context, const char *name, uint64_t)
 {
     struct sweep *sweep = context;
     const struct manifest *manifest = &sweep->backup->manifest;
     struct backup_id part;
     char path[PATH_MAX];
 
-    (void)size;
     if (manifest_parse_name(name, &part) == nullptr ||
         (sweep->keeps_parts && manifest_has_part(manifest, name))) {
         sweep->has_other_files = true;

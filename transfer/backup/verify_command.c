@@ -92,10 +92,8 @@ static int read_backup(struct verification *work,
 }
 
 /* This and the next two functions are merged_lost_cb. */
-static void count_lost(void *n, const char *path, bool is_file)
+static void count_lost(void *n, const char *, bool)
 {
-    (void)path;
-    (void)is_file;
     ++*(size_t *)n;
 }
 

@@ -326,13 +326,12 @@ static bool must_adopt(const Gabion__InodeInfo *live)
            live->retention->hold != GABION__LEGAL_HOLD__LEGAL_HOLD_OFF;
 }
 
-static int adopt(const struct sweep *sweep,
+static int adopt(const struct sweep *,
                  struct op_queue *queue,
                  const Gabion__InodeInfo *live)
 {
     Gabion__Retention lock;
 
-    (void)sweep;
     if (!must_adopt(live)) {
         return 0;
     }
@@ -385,10 +384,8 @@ static int yield_lock(const struct sweep *sweep,
 
 /* An op_queue_failed_cb. By the agreed time, a compliance period may still run.
  */
-static int keep_running(void *context, const void *subject, int rc)
+static int keep_running(void *, const void *, int rc)
 {
-    (void)context;
-    (void)subject;
     return rc == -EPERM ? 0 : rc;
 }
 

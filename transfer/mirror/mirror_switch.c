@@ -315,13 +315,11 @@ static int take_over(const struct exchange *exchange)
 }
 
 /* mirror_comparison.report */
-static void warn(void *context,
-                 enum mirror_finding finding,
+static void warn(void *,
+                 enum mirror_finding,
                  const char *kind,
                  const char *text)
 {
-    (void)context;
-    (void)finding;
     (void)fprintf(stderr, "gabion: warning: %s: ", kind);
     path_print(text, stderr);
     (void)fputc('\n', stderr);

@@ -233,12 +233,11 @@ struct output {
 };
 
 /* send_config.note_unreadable. A failure must not cost the other files. */
-static int remember(void *file, uint64_t ino, struct errmsg *msg)
+static int remember(void *file, uint64_t ino, struct errmsg *)
 {
     int rc =
         send_memo_add(CONTAINER_OF(file, struct output, file)->origin, ino);
 
-    (void)msg;
     if (rc != 0) {
         (void)fprintf(
             stderr,

@@ -249,17 +249,13 @@ static size_t on_data(char *data, size_t size, size_t n, void *context)
 }
 
 static int on_progress(void *context,
-                       curl_off_t to_receive,
-                       curl_off_t received,
-                       curl_off_t to_send,
-                       curl_off_t sent)
+                       curl_off_t,
+                       curl_off_t,
+                       curl_off_t,
+                       curl_off_t)
 {
     const struct s3_client *client = context;
 
-    (void)to_receive;
-    (void)received;
-    (void)to_send;
-    (void)sent;
     return client->is_interrupted != nullptr && client->is_interrupted();
 }
 

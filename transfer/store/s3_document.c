@@ -25,14 +25,13 @@ static void stop_if(struct reader *reader, int rc)
     }
 }
 
-static void on_start(void *context, const char *name, const char **attributes)
+static void on_start(void *context, const char *name, const char **)
 {
     struct reader *reader = context;
     const char *colon = strchr(name, ':');
     size_t length = strlen(reader->path);
     size_t room = sizeof reader->path - length;
 
-    (void)attributes;
     reader->text.size = 0;
     if ((size_t)snprintf(reader->path + length, room, "/%s",
                          colon != nullptr ? colon + 1 : name) >= room) {
@@ -47,11 +46,10 @@ static void on_text(void *context, const char *data, int size)
     stop_if(reader, store_buffer_add(&reader->text, data, (size_t)size));
 }
 
-static void on_end(void *context, const char *name)
+static void on_end(void *context, const char *)
 {
     struct reader *reader = context;
 
-    (void)name;
     on_text(reader, "", 1);
     if (reader->rc == 0) {
         stop_if(reader, reader->visit(reader->context, reader->path,

@@ -42,14 +42,13 @@ static int last_error(void)
 static int write_all(void *context,
                      const void *data,
                      size_t size,
-                     const struct stream_mark *mark,
+                     const struct stream_mark *,
                      struct errmsg *msg)
 {
     const struct stream_file *file = context;
     size_t done = 0;
     int rc = 0;
 
-    (void)mark;
     while (rc == 0 && done < size && (rc = await(file, POLLOUT)) == 0) {
         ssize_t n = write(file->fd, (const uint8_t *)data + done, size - done);
 

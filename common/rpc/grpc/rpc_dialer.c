@@ -57,11 +57,10 @@ struct rpc_dialers {
 /* -------------------------------------------------------------- the mutator */
 
 /* A new attempt shows that the one before it has ended. */
-static bool admit(int fd, void *mutator)
+static bool admit(int, void *mutator)
 {
     struct rpc_dialer *dialer = mutator;
 
-    (void)fd;
     if (dialer->end_ms == 0) {
         return true;
     }

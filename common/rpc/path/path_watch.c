@@ -476,11 +476,10 @@ static int64_t check(void *context, int64_t now_ms)
 }
 
 /* The timer `admission`. */
-static int64_t admit(void *context, int64_t now_ms)
+static int64_t admit(void *context, int64_t)
 {
     struct path_watch *watch = context;
 
-    (void)now_ms;
     LOCK_GUARD(&watch->lock);
     path_list_add_suspects(&watch->paths);
     return INT64_MAX;

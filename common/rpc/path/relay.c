@@ -161,14 +161,13 @@ static void handle_forward(struct rpc_request *request, void *context)
 
 /* --------------------------------------------------------------- the target */
 
-static void handle_deliver(struct rpc_request *request, void *context)
+static void handle_deliver(struct rpc_request *request, void *)
 {
     char address[RPC_CALLER_ADDRESS_SIZE];
     char method[METHOD_SIZE];
     char role[ROLE_TEXT_SIZE];
     char serial[CERTIFICATE_SERIAL_SIZE] = "";
 
-    (void)context;
     if (sscanf(rpc_request_header(request), "%63s %63s %127s %40s", method,
                role, address, serial) < 3) {
         rpc_reject(request, -EINVAL, "malformed relay header");
@@ -179,12 +178,11 @@ static void handle_deliver(struct rpc_request *request, void *context)
     }
 }
 
-static void handle_echo(struct rpc_request *request, void *context)
+static void handle_echo(struct rpc_request *request, void *)
 {
     static const char filler[WIRE_LARGE_SIZE];
     grpc_slice slice = grpc_slice_from_static_buffer(filler, sizeof filler);
 
-    (void)context;
     rpc_request_reply_raw(request, GRPC_STATUS_OK, nullptr,
                           grpc_raw_byte_buffer_create(&slice, 1));
 }

@@ -36,11 +36,10 @@ static uint32_t policy_for_encrypted(const struct tree_call *call,
 }
 
 /* policy_batch.refused */
-static void keep_first_error(void *context, uint64_t ino, int rc)
+static void keep_first_error(void *context, uint64_t, int rc)
 {
     int *first_rc = context;
 
-    (void)ino;
     *first_rc = *first_rc != 0 ? *first_rc : rc;
 }
 

@@ -6,7 +6,7 @@
 
 #include "storaged/state/bad_sector.h"
 
-static ssize_t system_read(struct disk *disk,
+static ssize_t system_read(struct disk *,
                            int fd,
                            const struct iovec *iov,
                            int n_iov,
@@ -15,7 +15,6 @@ static ssize_t system_read(struct disk *disk,
 {
     ssize_t n;
 
-    (void)disk;
     do {
         n = preadv2(fd, iov, n_iov, offset, flags);
     } while (n < 0 && errno == EINTR);
@@ -25,13 +24,12 @@ static ssize_t system_read(struct disk *disk,
     return n < 0 ? -errno : n;
 }
 
-static void system_prefetch(struct disk *disk, int fd, off_t offset, off_t size)
+static void system_prefetch(struct disk *, int fd, off_t offset, off_t size)
 {
-    (void)disk;
     (void)posix_fadvise(fd, offset, size, POSIX_FADV_WILLNEED);
 }
 
-static ssize_t system_write(struct disk *disk,
+static ssize_t system_write(struct disk *,
                             int fd,
                             const struct iovec *iov,
                             int n_iov,
@@ -39,16 +37,14 @@ static ssize_t system_write(struct disk *disk,
 {
     ssize_t n;
 
-    (void)disk;
     do {
         n = pwritev(fd, iov, n_iov, offset);
     } while (n < 0 && errno == EINTR);
     return n < 0 ? -errno : n;
 }
 
-static int system_sync(struct disk *disk, int fd)
+static int system_sync(struct disk *, int fd)
 {
-    (void)disk;
     return fdatasync(fd) < 0 ? -errno : 0;
 }
 

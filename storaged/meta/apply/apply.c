@@ -201,10 +201,8 @@ int apply_end_retention(struct apply *apply, const Gabion__EndRetention *op)
 }
 
 /* The op only marks an entry. It has the result of an unknown op. */
-int apply_take_digest(struct apply *apply, const Gabion__TakeDigest *op)
+int apply_take_digest(struct apply *, const Gabion__TakeDigest *)
 {
-    (void)apply;
-    (void)op;
     return -ESTALE;
 }
 

@@ -254,15 +254,10 @@ int meta_db_load(struct meta_db *db)
 }
 
 /* The WAL hook: runs at the end of each commit. */
-static int note_wal_pages(void *context,
-                          sqlite3 *handle,
-                          const char *name,
-                          int n_pages)
+static int note_wal_pages(void *context, sqlite3 *, const char *, int n_pages)
 {
     struct meta_db *db = context;
 
-    (void)handle;
-    (void)name;
     atomic_store(&db->wal_pages, (uint64_t)n_pages);
     atomic_store(&db->last_written, atomic_load(&db->n_begun));
     return SQLITE_OK;

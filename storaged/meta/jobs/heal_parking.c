@@ -125,9 +125,8 @@ int heal_parking_assign(struct shard *shard,
 }
 
 /* heal_node.on_reply */
-static int take_reply(struct heal_node *node, const ProtobufCMessage *reply)
+static int take_reply(struct heal_node *, const ProtobufCMessage *reply)
 {
-    (void)node;
     return -((const Gabion__DeleteObjectsReply *)reply)->error;
 }
 

@@ -281,12 +281,8 @@ static bool is_due(struct replica_compare *compare,
 }
 
 /* replica_poll.receive: only the leader accepts a request to begin. */
-static bool is_accepted(void *context,
-                        size_t place,
-                        const struct rpc_call *call)
+static bool is_accepted(void *, size_t, const struct rpc_call *call)
 {
-    (void)context;
-    (void)place;
     return call->rc == 0 && meta_reply_get_error(call->reply) == 0;
 }
 

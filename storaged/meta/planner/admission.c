@@ -77,7 +77,7 @@ void admission_change_client(struct planner *planner, struct rpc_request *rpc)
 /* ------------------------------------------------------------ admit a join */
 
 /* planner_edit; the context is the request. */
-static int edit_admit_join(struct planner *planner,
+static int edit_admit_join(struct planner *,
                            Gabion__ClusterMap *map,
                            const void *context,
                            struct errmsg *msg)
@@ -86,7 +86,6 @@ static int edit_admit_join(struct planner *planner,
     int rc = map_edit_admit_join(map, request->node, request->made_ms,
                                  request->join);
 
-    (void)planner;
     if (rc == -ENOENT) {
         errmsg_set(msg, "the cluster has no node %" PRIu32, request->node);
     } else if (rc == -EEXIST) {

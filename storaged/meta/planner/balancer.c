@@ -230,14 +230,13 @@ struct proposal {
 };
 
 /* planner_edit; the context is a struct proposal. */
-static int edit_target(struct planner *planner,
+static int edit_target(struct planner *,
                        Gabion__ClusterMap *map,
                        const void *context,
                        struct errmsg *msg)
 {
     const struct proposal *proposal = context;
 
-    (void)planner;
     return map->version == proposal->version
                ? slot_change_set_target(map, &proposal->request, msg)
                : -EAGAIN;

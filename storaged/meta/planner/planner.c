@@ -347,14 +347,11 @@ static void declare_unresponsive_dead(struct planner *planner,
 }
 
 /* planner_edit */
-static int edit_places(struct planner *planner,
+static int edit_places(struct planner *,
                        Gabion__ClusterMap *map,
-                       const void *context,
-                       struct errmsg *msg)
+                       const void *,
+                       struct errmsg *)
 {
-    (void)planner;
-    (void)context;
-    (void)msg;
     return map_rearrange(map);
 }
 

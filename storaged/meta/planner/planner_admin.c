@@ -36,7 +36,7 @@ static int check_caller(const Gabion__ClusterMap *map,
 }
 
 /* planner_edit; the context is the rpc_request. */
-static int edit_request(struct planner *planner,
+static int edit_request(struct planner *,
                         Gabion__ClusterMap *map,
                         const void *context,
                         struct errmsg *msg)
@@ -45,7 +45,6 @@ static int edit_request(struct planner *planner,
         (const Gabion__AdministerRequest *)rpc_request_message(context);
     int rc = check_caller(map, context, nullptr);
 
-    (void)planner;
     if (rc == 0) {
         rc = admin_change_apply(map, request, real_ms(), msg);
     }
@@ -100,14 +99,11 @@ void planner_admin_serve(struct planner *planner, struct rpc_request *rpc)
 }
 
 /* planner_edit */
-static int edit_maintenance(struct planner *planner,
+static int edit_maintenance(struct planner *,
                             Gabion__ClusterMap *map,
-                            const void *context,
-                            struct errmsg *msg)
+                            const void *,
+                            struct errmsg *)
 {
-    (void)planner;
-    (void)context;
-    (void)msg;
     return admin_change_end_maintenance(map, real_ms());
 }
 

@@ -126,14 +126,13 @@ static void begin(struct planner_clients *clients,
 static int edit_free(struct planner *planner,
                      Gabion__ClusterMap *map,
                      const void *context,
-                     struct errmsg *msg)
+                     struct errmsg *)
 {
     const struct cluster_map *searched = context;
     struct planner_clients *clients = &planner->clients;
     size_t n_before = map->n_client;
     int rc;
 
-    (void)msg;
     if (map->version != searched->version) {
         return -EAGAIN;
     }

@@ -74,16 +74,14 @@ static bool take_refuge(struct planner *planner,
 }
 
 /* planner_edit; the context is a struct verdict. */
-static int edit_crowded(struct planner *planner,
+static int edit_crowded(struct planner *,
                         Gabion__ClusterMap *map,
                         const void *context,
-                        struct errmsg *msg)
+                        struct errmsg *)
 {
     const struct verdict *verdict = context;
     Gabion__Node *node = map_edit_find_node(map, verdict->node);
 
-    (void)planner;
-    (void)msg;
     if (node == nullptr || node->is_crowded == verdict->is_crowded) {
         return -EALREADY;
     }

@@ -80,15 +80,13 @@ static uint32_t query_nodes(struct planner *planner,
 }
 
 /* planner_edit; the context is a struct raise. */
-static int edit_level(struct planner *planner,
+static int edit_level(struct planner *,
                       Gabion__ClusterMap *map,
                       const void *context,
-                      struct errmsg *msg)
+                      struct errmsg *)
 {
     const struct raise *raise = context;
 
-    (void)planner;
-    (void)msg;
     if (map->version != raise->version) {
         return -EAGAIN;
     }

@@ -249,7 +249,7 @@ struct addition {
 };
 
 /* planner_edit; the context is a struct addition. */
-static int edit_add_node(struct planner *planner,
+static int edit_add_node(struct planner *,
                          Gabion__ClusterMap *map,
                          const void *context,
                          struct errmsg *msg)
@@ -259,7 +259,6 @@ static int edit_add_node(struct planner *planner,
     int rc = map_edit_add_node(map, request->address, request->zone,
                                request->weight, addition->node);
 
-    (void)planner;
     if (rc == 0) {
         Gabion__Node *added = map->node[map->n_node - 1];
 
@@ -316,7 +315,7 @@ struct deaths {
 
 /* planner_edit; the context is a struct deaths. Their data moves at once, or as
  * soon as other nodes can take it. */
-static int edit_dead(struct planner *planner,
+static int edit_dead(struct planner *,
                      Gabion__ClusterMap *map,
                      const void *context,
                      struct errmsg *msg)
@@ -324,7 +323,6 @@ static int edit_dead(struct planner *planner,
     const struct deaths *deaths = context;
     uint64_t version = map->version;
 
-    (void)planner;
     for (size_t i = 0; i < deaths->n; i++) {
         int rc = map_edit_declare_dead(map, deaths->nodes[i]);
 
@@ -685,15 +683,13 @@ void planner_nodes_change(struct planner *planner, struct rpc_request *rpc)
 /* ----------------------------------------------------------------- reclaim */
 
 /* planner_edit; the context is the request. */
-static int edit_reclaim(struct planner *planner,
+static int edit_reclaim(struct planner *,
                         Gabion__ClusterMap *map,
                         const void *context,
-                        struct errmsg *msg)
+                        struct errmsg *)
 {
     const Gabion__ReclaimRequest *request = context;
 
-    (void)planner;
-    (void)msg;
     return map_edit_reclaim(map, request->group, request->node,
                             request->replica_id);
 }

@@ -117,11 +117,10 @@ struct target {
 static int edit_advance(struct planner *planner,
                         Gabion__ClusterMap *map,
                         const void *context,
-                        struct errmsg *msg)
+                        struct errmsg *)
 {
     const struct target *target = context;
 
-    (void)msg;
     *target->is_passed = !is_ahead(target->map, map);
     if (*target->is_passed) {
         return -EALREADY;

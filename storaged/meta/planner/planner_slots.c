@@ -19,27 +19,22 @@
 #define WARN_MS  60000
 
 /* planner_edit */
-static int edit_begin(struct planner *planner,
+static int edit_begin(struct planner *,
                       Gabion__ClusterMap *map,
-                      const void *context,
-                      struct errmsg *msg)
+                      const void *,
+                      struct errmsg *)
 {
-    (void)planner;
-    (void)context;
-    (void)msg;
     return slot_change_begin_move(map);
 }
 
 /* planner_edit; the context is the move. */
-static int edit_finish(struct planner *planner,
+static int edit_finish(struct planner *,
                        Gabion__ClusterMap *map,
                        const void *context,
-                       struct errmsg *msg)
+                       struct errmsg *)
 {
     const struct cluster_move *move = context;
 
-    (void)planner;
-    (void)msg;
     return slot_change_finish_move(map, move->number);
 }
 

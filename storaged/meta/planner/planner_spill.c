@@ -186,16 +186,14 @@ static Gabion__Spill examine(struct planner *planner,
 }
 
 /* planner_edit; the context is a struct verdict. */
-static int edit_spill(struct planner *planner,
+static int edit_spill(struct planner *,
                       Gabion__ClusterMap *map,
                       const void *context,
-                      struct errmsg *msg)
+                      struct errmsg *)
 {
     const struct verdict *verdict = context;
     Gabion__ClassTable *table = cluster_classes_find(map, verdict->disk_class);
 
-    (void)planner;
-    (void)msg;
     if (table == nullptr || table->spill == verdict->spill) {
         return -EALREADY;
     }

@@ -80,18 +80,16 @@ static bool take_classes(const struct weighing *weighing,
 }
 
 /* planner_edit; the context is a struct weighing. */
-static int edit_weights(struct planner *planner,
+static int edit_weights(struct planner *,
                         Gabion__ClusterMap *map,
                         const void *context,
-                        struct errmsg *msg)
+                        struct errmsg *)
 {
     const struct weighing *weighing = context;
     const struct cluster_space *space = &weighing->space;
     bool moves_data = false;
     int rc = -EALREADY;
 
-    (void)planner;
-    (void)msg;
     if (map->version != weighing->map->version) {
         return -EAGAIN;
     }

@@ -205,11 +205,10 @@ static int fill_attr(struct meta_reader *reader,
 
 static int check_attr(struct meta_reader *reader,
                       const void *request_ptr,
-                      void *reply_ptr)
+                      void *)
 {
     const Gabion__GetAttrRequest *request = request_ptr;
 
-    (void)reply_ptr;
     return meta_reader_check_inode(reader, request->ino);
 }
 
@@ -241,15 +240,12 @@ static int fill_also(struct meta_reader *reader,
 }
 
 /* Omit the inodes that transactions have locked. */
-static int check_also(struct meta_reader *reader,
-                      const void *request_ptr,
-                      void *reply_ptr)
+static int check_also(struct meta_reader *reader, const void *, void *reply_ptr)
 {
     Gabion__AttrReply *reply = reply_ptr;
     size_t n = 0;
     int first_rc = 0;
 
-    (void)request_ptr;
     for (size_t i = 0; i < reply->n_also; i++) {
         int rc = meta_reader_check_inode(reader, reply->also[i]->ino);
 
@@ -438,11 +434,10 @@ static int fill_link(struct meta_reader *reader,
 
 static int check_link(struct meta_reader *reader,
                       const void *request_ptr,
-                      void *reply_ptr)
+                      void *)
 {
     const Gabion__ReadLinkRequest *request = request_ptr;
 
-    (void)reply_ptr;
     return meta_reader_check(reader, READ_LOCK_INODE, request->ino, nullptr);
 }
 

@@ -276,11 +276,10 @@ static int fill_layout(struct meta_reader *reader,
 
 static int check_layout(struct meta_reader *reader,
                         const void *request_ptr,
-                        void *reply_ptr)
+                        void *)
 {
     const Gabion__GetLayoutRequest *request = request_ptr;
 
-    (void)reply_ptr;
     return meta_reader_check(reader, READ_LOCK_INODE, request->ino, nullptr);
 }
 

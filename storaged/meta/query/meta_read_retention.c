@@ -33,16 +33,13 @@ int meta_read_retention(struct meta_reader *reader,
     return info->retention != nullptr ? 0 : -ENOMEM;
 }
 
-static int find_end(struct meta_reader *reader,
-                    const void *request,
-                    void *reply)
+static int find_end(struct meta_reader *reader, const void *, void *reply)
 {
     sqlite3_stmt *rows =
         meta_reader_statement(reader, READ_RETENTION_END, nullptr, 0);
     int64_t *until_ms = reply;
     int rc = 0;
 
-    (void)request;
     SQL_FOR_ROWS (rows, &rc) {
         uint64_t ino = meta_sql_u64(rows, 1);
 

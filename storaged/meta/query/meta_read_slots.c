@@ -24,11 +24,10 @@ static int prepare(struct meta_reader *reader,
 
 /* ------------------------------------------------------------------ chunks */
 
-static int add_expired(void *chunk_ptr, uint64_t id, uint64_t next_orphan)
+static int add_expired(void *chunk_ptr, uint64_t id, uint64_t)
 {
     Gabion__SlotChunk *chunk = chunk_ptr;
 
-    (void)next_orphan;
     if (ARRAY_GROW(&chunk->expired, chunk->n_expired) != 0) {
         return -ENOMEM;
     }

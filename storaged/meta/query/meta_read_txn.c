@@ -55,13 +55,12 @@ static int fill_seen(struct meta_reader *reader,
 
 static int check_seen(struct meta_reader *reader,
                       const void *request_ptr,
-                      void *reply_ptr)
+                      void *)
 {
     const Gabion__TxnPeek *peek = request_ptr;
 
     int rc;
 
-    (void)reply_ptr;
     rc = meta_reader_check(reader, READ_LOCK_INODE, peek->ino, nullptr);
     return rc == 0 && peek->name.len > 0
                ? meta_reader_check(reader, READ_LOCK_NAME, peek->ino,

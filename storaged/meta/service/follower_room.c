@@ -130,13 +130,10 @@ struct followers {
 };
 
 /* For raft_node_call(). */
-static int read_matches(struct raft_group *group,
-                        uint64_t now_ms,
-                        void *context)
+static int read_matches(struct raft_group *group, uint64_t, void *context)
 {
     struct followers *followers = context;
 
-    (void)now_ms;
     for (size_t i = 0; i < followers->view->n_voters; i++) {
         if (raft_group_get_match(group, followers->view->voters[i].id,
                                  &followers->matches[i]) != 0) {

@@ -49,9 +49,8 @@ static void leased(void *context, const struct meta_lease_conflict *leased)
     lease_service_block(service->lease_service, leased);
 }
 
-static void after_unblocking(struct meta_service *service, const Gabion__Op *op)
+static void after_unblocking(struct meta_service *service, const Gabion__Op *)
 {
-    (void)op;
     if (serves(service)) {
         txn_shard_wake(meta_submit_txns(service->submit));
     }
@@ -94,9 +93,8 @@ static void after_migrate(struct meta_service *service, const Gabion__Op *op)
              shard_number(service->shard), op->migrate->feature_level);
 }
 
-static void after_set_map(struct meta_service *service, const Gabion__Op *op)
+static void after_set_map(struct meta_service *service, const Gabion__Op *)
 {
-    (void)op;
     snapshotter_wake(service->snapshotter);
     publish_map(service);
 }

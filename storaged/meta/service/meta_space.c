@@ -37,9 +37,8 @@ static void add_shard(void *context, struct meta_service *service)
     }
 }
 
-static void store_backlog(void *context, struct meta_service *service)
+static void store_backlog(void *, struct meta_service *service)
 {
-    (void)context;
     shard_store_backlog(meta_service_shard(service));
 }
 

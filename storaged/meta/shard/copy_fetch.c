@@ -108,9 +108,8 @@ static void wait_for(struct take *take,
     }
 }
 
-static void done(struct rpc_call *call)
+static void done(struct rpc_call *)
 {
-    (void)call;
 }
 
 /* Ask for the piece at the offset. The call is cleared by the caller. Errors:

@@ -84,12 +84,11 @@ static void machine_apply(void *context,
 
 static void machine_install(void *context,
                             const struct raft_snapshot_ref *snapshot,
-                            uint64_t from,
+                            uint64_t,
                             uint32_t node)
 {
     struct shard *shard = context;
 
-    (void)from;
     (void)pthread_mutex_lock(&shard->lock);
     shard->install.index = snapshot->index;
     shard->install.node = node;
@@ -132,11 +131,10 @@ static void machine_role(void *context, enum group_role role, uint64_t term)
     set_role(context, role == GROUP_LEADER, term);
 }
 
-static void machine_failed(void *context, const char *why)
+static void machine_failed(void *context, const char *)
 {
     struct shard *shard = context;
 
-    (void)why;
     set_role(shard, false, 0);
     shard_drop_queues(shard);
 }

@@ -98,11 +98,10 @@ int raft_log_create(const char *path, uint64_t cluster, struct errmsg *msg)
     return rc;
 }
 
-static int quick_check_row(void *context, int n, char **values, char **names)
+static int quick_check_row(void *context, int n, char **values, char **)
 {
     bool *is_good = context;
 
-    (void)names;
     *is_good = n == 1 && values[0] != nullptr && strcmp(values[0], "ok") == 0;
     return 0;
 }
@@ -174,15 +173,10 @@ static int check_file(const char *path, struct errmsg *msg)
     return rc;
 }
 
-static int on_commit(void *context,
-                     sqlite3 *handle,
-                     const char *name,
-                     int wal_pages)
+static int on_commit(void *context, sqlite3 *, const char *, int wal_pages)
 {
     struct raft_log *log = context;
 
-    (void)handle;
-    (void)name;
     log->wal_pages = wal_pages;
     return SQLITE_OK;
 }

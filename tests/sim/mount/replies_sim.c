@@ -52,11 +52,8 @@ int fuse_reply_open(fuse_req_t req, const struct fuse_file_info *fi)
     return reply(req, 0);
 }
 
-int fuse_reply_attr(fuse_req_t req,
-                    const struct stat *attr,
-                    double attr_timeout)
+int fuse_reply_attr(fuse_req_t req, const struct stat *attr, double)
 {
-    (void)attr_timeout;
     req->stat = *attr;
     return reply(req, 0);
 }
@@ -91,14 +88,10 @@ int fuse_reply_iov(fuse_req_t req, const struct iovec *iov, int count)
     return req->data != nullptr ? reply(req, 0) : fuse_reply_buf(req, "", 0);
 }
 
-int fuse_lowlevel_notify_inval_inode(struct fuse_session *se,
-                                     fuse_ino_t ino,
-                                     off_t off,
-                                     off_t len)
+int fuse_lowlevel_notify_inval_inode(struct fuse_session *,
+                                     fuse_ino_t,
+                                     off_t,
+                                     off_t)
 {
-    (void)se;
-    (void)ino;
-    (void)off;
-    (void)len;
     return 0;
 }

@@ -158,9 +158,8 @@ START_TEST(a_cut_with_buffered_writes_lets_the_append_finish)
 }
 END_TEST
 
-static void lock_done(void *context, int rc)
+static void lock_done(void *, int rc)
 {
-    (void)context;
     OK(rc);
 }
 

@@ -656,23 +656,17 @@ static bool has_full_quota; /* at the target of every rename */
 typeof(quotas_find_gained) __wrap_quotas_find_gained;
 typeof(quotas_total) __wrap_quotas_total;
 
-int __wrap_quotas_find_gained(struct quotas *quotas,
+int __wrap_quotas_find_gained(struct quotas *,
                               uint64_t from,
                               uint64_t to,
                               struct quota_charge *charge)
 {
-    (void)quotas;
     charge->set.n = has_full_quota && from != to;
     return 0;
 }
 
-int __wrap_quotas_total(struct quotas *quotas,
-                        uint64_t directory,
-                        struct quota_amount *ret_total)
+int __wrap_quotas_total(struct quotas *, uint64_t, struct quota_amount *)
 {
-    (void)quotas;
-    (void)directory;
-    (void)ret_total;
     return -EDQUOT;
 }
 

@@ -485,9 +485,8 @@ START_TEST(data_that_was_stuck_yields_to_a_later_truncation)
 }
 END_TEST
 
-static void lock_done(void *context, int rc)
+static void lock_done(void *, int rc)
 {
-    (void)context;
     OK(rc);
 }
 

@@ -77,12 +77,11 @@ static Gabion__UsageReply *query(const struct meta_fixture *f,
     return reply;
 }
 
-static int host_query(void *context,
+static int host_query(void *,
                       uint32_t shard,
                       Gabion__UsageRequest *request,
                       Gabion__UsageReply **ret_reply)
 {
-    (void)context;
     *ret_reply = query(&world_shards[shard], request);
     return *ret_reply != nullptr ? 0 : -EOPNOTSUPP;
 }

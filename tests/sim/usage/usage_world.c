@@ -79,9 +79,8 @@ int world_apply(uint32_t shard, Gabion__Op__BodyCase which, void *body)
 
 /* ------------------------------------------------------------ transactions */
 
-static uint32_t shard_of(void *context, uint64_t ino)
+static uint32_t shard_of(void *, uint64_t ino)
 {
-    (void)context;
     return world_slot_shard[ino_slot(ino)];
 }
 

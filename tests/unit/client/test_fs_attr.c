@@ -45,9 +45,8 @@ START_TEST(setattr_changes_only_what_is_specified)
 }
 END_TEST
 
-static bool is_in_group(void *context, gid_t gid)
+static bool is_in_group(void *, gid_t gid)
 {
-    (void)context;
     return gid == GROUP;
 }
 

@@ -151,34 +151,26 @@ END_TEST
 
 /* ----------------------------------------------------- a front end's cache */
 
-static int ignore_inodes(void *context, const uint64_t *inos, size_t n)
+static int ignore_inodes(void *, const uint64_t *, size_t)
 {
-    (void)context;
-    (void)inos;
-    (void)n;
     return 0;
 }
 
-static int ignore_inode(void *context, uint64_t ino)
+static int ignore_inode(void *, uint64_t)
 {
-    (void)context;
-    (void)ino;
     return 0;
 }
 
 static void note_invalidation(void *context,
-                              uint64_t ino,
+                              uint64_t,
                               uint64_t offset,
-                              uint64_t length)
+                              uint64_t)
 {
-    (void)ino;
-    (void)length;
     store_result(context, (int)offset);
 }
 
-static void note_written(void *context, size_t size)
+static void note_written(void *context, size_t)
 {
-    (void)size;
     store_result(context, 0);
 }
 

@@ -33,7 +33,7 @@ static struct fake {
     int n_captures;
 } fake;
 
-static void serve(struct rpc_request *rpc, void *context)
+static void serve(struct rpc_request *rpc, void *)
 {
     const Gabion__PauseRequest *request =
         (const Gabion__PauseRequest *)rpc_request_message(rpc);
@@ -43,7 +43,6 @@ static void serve(struct rpc_request *rpc, void *context)
     uint64_t session = 42;
     Gabion__PauseReply reply;
 
-    (void)context;
     gabion__pause_reply__init(&reply);
     part.number = TXN;
     reply.prepared = &parts;
@@ -66,9 +65,8 @@ static void serve(struct rpc_request *rpc, void *context)
     rpc_reply(rpc, &reply.base, nullptr, 0, 0);
 }
 
-static int capture(struct cluster_pause *pause, struct errmsg *why)
+static int capture(struct cluster_pause *pause, struct errmsg *)
 {
-    (void)why;
     ck_assert(fake.is_paused[0]);
     fake.n_captures++;
     return cluster_pause_end(pause);

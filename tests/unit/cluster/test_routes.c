@@ -24,14 +24,13 @@ static atomic_int n_refusals;
 static atomic_bool has_circle;
 
 /* Return the request's inode, with its cluster as size and shard as owner. */
-static void serve(struct rpc_request *rpc, void *context)
+static void serve(struct rpc_request *rpc, void *)
 {
     const Gabion__GetAttrRequest *request =
         (const void *)rpc_request_message(rpc);
     Gabion__Attr attr = GABION__ATTR__INIT;
     Gabion__AttrReply reply;
 
-    (void)context;
     gabion__attr_reply__init(&reply);
     attr.ino = request->ino;
     attr.size = request->cluster;
@@ -161,9 +160,8 @@ START_TEST(search_rests_in_a_circle_of_hints)
 }
 END_TEST
 
-static bool has_called(void *context)
+static bool has_called(void *)
 {
-    (void)context;
     return n_calls > 0;
 }
 

@@ -37,13 +37,10 @@ static void setup(void)
 }
 
 static int remove_entry(const char *path,
-                        const struct stat *status,
-                        int type,
-                        struct FTW *walk)
+                        const struct stat *,
+                        int,
+                        struct FTW *)
 {
-    (void)status;
-    (void)type;
-    (void)walk;
     return remove(path);
 }
 

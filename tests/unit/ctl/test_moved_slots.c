@@ -39,9 +39,8 @@ WRAP(node_change_apply);
 WRAP(object_states_query);
 
 int __wrap_object_states_query(const struct object_states *query,
-                               struct errmsg *msg)
+                               struct errmsg *)
 {
-    (void)msg;
     for (size_t i = 0; i < query->n; i++) {
         query->objects[i]->is_referenced = true;
         if (query->checks_loans) {
@@ -66,21 +65,16 @@ bool __wrap_newest_map_await_moves(struct rpc_client *rpc,
 }
 
 /* These two make a drain search the metadata, as if it left a single node. */
-uint32_t __wrap_node_change_narrow(Gabion__ClusterMap *map,
-                                   const Gabion__ChangeNodeRequest *request)
+uint32_t __wrap_node_change_narrow(Gabion__ClusterMap *,
+                                   const Gabion__ChangeNodeRequest *)
 {
-    (void)map;
-    (void)request;
     return 1;
 }
 
-int __wrap_node_change_apply(Gabion__ClusterMap *map,
-                             const Gabion__ChangeNodeRequest *request,
-                             struct errmsg *msg)
+int __wrap_node_change_apply(Gabion__ClusterMap *,
+                             const Gabion__ChangeNodeRequest *,
+                             struct errmsg *)
 {
-    (void)map;
-    (void)request;
-    (void)msg;
     return 0;
 }
 

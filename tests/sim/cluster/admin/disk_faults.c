@@ -137,9 +137,8 @@ static bool drop_cache(struct rng *rng)
 
 /* ------------------------------------------------------------------- damage */
 
-static void note_file(void *context, const struct file_info *info)
+static void note_file(void *context, const struct file_info *)
 {
-    (void)info;
     *(bool *)context = true;
 }
 

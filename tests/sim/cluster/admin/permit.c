@@ -69,9 +69,8 @@ static unsigned find_rested(int64_t from_ns)
     return rested;
 }
 
-static void watch_victims(void *context)
+static void watch_victims(void *)
 {
-    (void)context;
     while (victims != 0 && actions_left_ns() > 0) {
         int64_t begin_ns = now_ns();
         struct claim claim;

@@ -22,9 +22,8 @@
 
 static const char *phase;
 
-static void fail_phase(void *context)
+static void fail_phase(void *)
 {
-    (void)context;
     sim_fail(sim_format("%s does not end", phase), "after %d s",
              (int)(PHASE_NS / SECOND));
 }

@@ -66,11 +66,9 @@ void upgrade_start(void)
 
 /* verdict_condition */
 static char *has_risen(const struct claim *claim,
-                       const struct sim_census *census,
-                       void *context)
+                       const struct sim_census *,
+                       void *)
 {
-    (void)census;
-    (void)context;
     for (unsigned i = 0; i < claim->n_shards; i++) {
         int64_t level =
             read_level(&sim_cluster.nodes[claim->shards[i].newest], i);

@@ -73,7 +73,7 @@ static void sort_objects(struct sim_census *census)
     }
 }
 
-static void note_request(const struct machine *from,
+static void note_request(const struct machine *,
                          const char *method,
                          const uint8_t *message,
                          size_t size)
@@ -81,7 +81,6 @@ static void note_request(const struct machine *from,
     const uint8_t *id;
     struct first_put *put;
 
-    (void)from;
     if (strcmp(method, "/gabion.Block/PutBlock") != 0) {
         return;
     }

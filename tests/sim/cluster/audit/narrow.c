@@ -21,13 +21,11 @@
 /* verdict_condition. Status must not hide a narrow object, so the databases are
  * searched too. */
 static char *is_converted(const struct claim *claim,
-                          const struct sim_census *census,
-                          void *context)
+                          const struct sim_census *,
+                          void *)
 {
     int64_t n = claim->n_narrow;
 
-    (void)census;
-    (void)context;
     for (unsigned i = 0; n == 0 && i < claim->n_shards; i++) {
         sqlite3 *database =
             database_of_shard(&sim_cluster.nodes[claim->shards[i].newest], i);
@@ -50,11 +48,9 @@ void narrow_await_conversion(void)
 
 /* verdict_condition */
 static char *is_shown(const struct claim *claim,
-                      const struct sim_census *census,
-                      void *context)
+                      const struct sim_census *,
+                      void *)
 {
-    (void)census;
-    (void)context;
     return claim->n_narrow > 0 ? nullptr : sim_format("status shows none");
 }
 

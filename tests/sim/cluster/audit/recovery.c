@@ -82,13 +82,12 @@ static char *is_redundant(const struct claim *claim,
 }
 
 /* verdict_condition */
-static char *is_collected(const struct claim *claim,
+static char *is_collected(const struct claim *,
                           const struct sim_census *census,
                           void *context)
 {
     const struct sim_census *first = context;
 
-    (void)claim;
     for (size_t i = 0; i < first->n_objects; i++) {
         const struct counted *object =
             sim_census_find(census, first->objects[i].name);
@@ -326,11 +325,10 @@ static bool has_only_live_blocks(const struct claim *claim,
 /* verdict_condition */
 static char *is_empty(const struct claim *claim,
                       const struct sim_census *census,
-                      void *context)
+                      void *)
 {
     char *problem = nullptr;
 
-    (void)context;
     for (size_t i = 0; i < census->n_objects; i++) {
         const struct counted *object = &census->objects[i];
 

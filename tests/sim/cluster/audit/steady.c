@@ -111,13 +111,12 @@ static int64_t of_first_extent(sqlite3 *database,
 
 /* verdict_condition: finds the object of each file. */
 static char *is_stored(const struct claim *claim,
-                       const struct sim_census *census,
+                       const struct sim_census *,
                        void *context)
 {
     struct steady *steady = context;
     unsigned n_found = 0;
 
-    (void)census;
     for (unsigned shard = 0; shard < claim->n_shards; shard++) {
         sqlite3 *database = database_of_shard(
             &sim_cluster.nodes[claim->shards[shard].newest], shard);
@@ -381,13 +380,12 @@ static bool is_found(const struct steady *steady,
 }
 
 /* verdict_condition */
-static char *is_rebuilt(const struct claim *claim,
+static char *is_rebuilt(const struct claim *,
                         const struct sim_census *census,
                         void *context)
 {
     const struct steady *steady = context;
 
-    (void)claim;
     for (unsigned i = 0; i < steady->n_wounds; i++) {
         const struct copy *copy = &steady->wounds[i].copy;
         const struct counted *object = sim_census_find(census, copy->object);
@@ -404,13 +402,12 @@ static char *is_rebuilt(const struct claim *claim,
 }
 
 /* verdict_condition. The row of an object stays while a node is down. */
-static char *is_deleted(const struct claim *claim,
+static char *is_deleted(const struct claim *,
                         const struct sim_census *census,
                         void *context)
 {
     const struct steady *steady = context;
 
-    (void)claim;
     for (unsigned i = 0; i < N_FILES; i++) {
         const struct counted *object =
             sim_census_find(census, steady->files[i].object);

@@ -45,11 +45,10 @@ static bool add_on(struct machine *host, unsigned n_disks, struct rng *rng)
     return !has_failed;
 }
 
-static bool add_host(const struct sim_node *subject, struct rng *rng)
+static bool add_host(const struct sim_node *, struct rng *rng)
 {
     unsigned n_disks = 1 + rng_one_in(rng, 3);
 
-    (void)subject;
     return add_on(cluster_add_host(), n_disks, rng);
 }
 
@@ -102,31 +101,26 @@ static bool set_zone(const struct sim_node *subject, struct rng *rng)
     return SUCCEEDS("node zone %u %s", subject->id, PICK(rng, zones));
 }
 
-static bool set_zones(const struct sim_node *subject, struct rng *rng)
+static bool set_zones(const struct sim_node *, struct rng *rng)
 {
-    (void)subject;
     return node_commands_set_zones(rng, nullptr);
 }
 
-static bool spread(const struct sim_node *subject, struct rng *rng)
+static bool spread(const struct sim_node *, struct rng *)
 {
-    (void)subject;
-    (void)rng;
     return SUCCEEDS("cluster spread");
 }
 
 /* ------------------------------------------------------ shards and policies */
 
-static bool grow_shards(const struct sim_node *subject, struct rng *rng)
+static bool grow_shards(const struct sim_node *, struct rng *rng)
 {
-    (void)subject;
     return SUCCEEDS("shards grow %u --no-wait",
                     claim_latest()->n_shards + 1 + rng_one_in(rng, 3));
 }
 
-static bool move_slots(const struct sim_node *subject, struct rng *rng)
+static bool move_slots(const struct sim_node *, struct rng *rng)
 {
-    (void)subject;
     return SUCCEEDS("shards move 1-1023 %u --no-wait",
                     (unsigned)rng_below(rng, claim_latest()->n_shards));
 }
@@ -140,17 +134,15 @@ static bool set_coding(const char *command, const char *option, struct rng *rng)
     return SUCCEEDS("%s ec:%u+%u %s", command, k, m, option);
 }
 
-static bool set_default(const struct sim_node *subject, struct rng *rng)
+static bool set_default(const struct sim_node *, struct rng *rng)
 {
-    (void)subject;
     return rng_one_in(rng, 3) ? SUCCEEDS("durability --nines %d --yes",
                                          (int)rng_scale(rng, 3, 11))
                               : set_coding("config set policy", "--yes", rng);
 }
 
-static bool convert(const struct sim_node *subject, struct rng *rng)
+static bool convert(const struct sim_node *, struct rng *rng)
 {
-    (void)subject;
     return set_coding("policy " WORK_DIRECTORY, "-R", rng);
 }
 

@@ -462,12 +462,11 @@ void accounts_await_release(void)
 }
 
 /* condition. A leader that was paused may store a stripe after the deletion. */
-static char *lacks_orphans(const struct accounts *accounts)
+static char *lacks_orphans(const struct accounts *)
 {
     struct sim_census *census = take_census();
     uint64_t size = 0;
 
-    (void)accounts;
     for (size_t i = 0; i < census->n_objects; i++) {
         const struct counted *object = &census->objects[i];
         bool is_copy = (object->name.session & COPY_SESSION) == COPY_SESSION;

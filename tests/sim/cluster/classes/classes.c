@@ -50,11 +50,9 @@ static bool must_spill(void)
 
 /* verdict_condition */
 static char *is_spill_right(const struct claim *claim,
-                            const struct sim_census *census,
-                            void *context)
+                            const struct sim_census *,
+                            void *)
 {
-    (void)census;
-    (void)context;
     room_refill();
     return claim->classes[CLASS_SSD].is_spilling == must_spill() ||
                    room_is_exhausted() ||
@@ -203,9 +201,8 @@ static void take_step(struct rng *rng)
 
 /* ------------------------------------------------------------------ the run */
 
-static void fail_run(void *context)
+static void fail_run(void *)
 {
-    (void)context;
     sim_fail("scenario of classes does not end", "after %d s",
              (int)(RUN_NS / SECOND));
 }

@@ -77,9 +77,8 @@ static void release_all(void)
     mishaps_release();
 }
 
-static void toggle_snapshot(struct rng *rng)
+static void toggle_snapshot(struct rng *)
 {
-    (void)rng;
     mishaps_hold();
     if (has_snapshot) {
         delete_snapshot();
@@ -382,9 +381,8 @@ static void form_cluster(void)
     target = room / 100 * (uint64_t)choose("full.percent", 60, 85);
 }
 
-static void fail_step(void *context)
+static void fail_step(void *)
 {
-    (void)context;
     sim_fail("step in a full cluster does not end", "after %d s",
              (int)(STEP_NS / SECOND));
 }

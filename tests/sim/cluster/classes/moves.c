@@ -145,14 +145,13 @@ static void write_letters(struct rng *rng)
 /* verdict_condition. An image has two codings while some clones lack the room
  * to move. A backup may keep a third, and a snapshot the overwritten pieces.
  * The letters are smaller than one more image. */
-static char *are_shared(const struct claim *claim,
+static char *are_shared(const struct claim *,
                         const struct sim_census *census,
                         void *context)
 {
     unsigned n_images = *(const unsigned *)context;
     uint64_t size = 0;
 
-    (void)claim;
     for (size_t i = 0; i < census->n_objects; i++) {
         const struct counted *object = &census->objects[i];
 
@@ -177,11 +176,9 @@ static void check_sharing(unsigned n_images)
 
 /* verdict_condition */
 static char *is_converted(const struct claim *claim,
-                          const struct sim_census *census,
-                          void *context)
+                          const struct sim_census *,
+                          void *)
 {
-    (void)census;
-    (void)context;
     return claim->n_narrow == 0
                ? nullptr
                : sim_format("%d objects are narrow", (int)claim->n_narrow);

@@ -163,9 +163,8 @@ int sim_fdatasync(int fd)
 }
 
 /* It makes nothing durable, and any dirty page may reach the disk anyway. */
-int sim_sync_file_range(int fd, off_t offset, off_t size, unsigned flags)
+int sim_sync_file_range(int fd, off_t, off_t, unsigned)
 {
-    (void)offset, (void)size, (void)flags;
     device_wait_while_hung(descriptor_get(fd)->vnode->volume);
     return 0;
 }

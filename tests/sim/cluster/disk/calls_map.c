@@ -96,11 +96,10 @@ int sim_munmap(void *address, size_t size)
     return 0;
 }
 
-void *sim_mremap(void *address, size_t size, size_t new_size, int flags, ...)
+void *sim_mremap(void *address, size_t size, size_t new_size, int, ...)
 {
     struct mapping *mapping = find(address, size);
 
-    (void)flags;
     assert(mapping->description != nullptr);
     mapping->size = new_size;
     return address;

@@ -198,11 +198,10 @@ int sim_close(int fd)
     return 0;
 }
 
-int sim_dup3(int from, int to, int flags)
+int sim_dup3(int from, int to, int)
 {
     struct description *description = descriptor_get(from);
 
-    (void)flags;
     assert(from != to && to >= 0 && to < DESCRIPTORS_MAX);
     close_in(process_self(), to);
     descriptors()->open[to] = description;
@@ -210,9 +209,8 @@ int sim_dup3(int from, int to, int flags)
     return to;
 }
 
-int sim_memfd_create(const char *name, unsigned flags)
+int sim_memfd_create(const char *, unsigned)
 {
-    (void)name, (void)flags;
     return descriptor_open(new_memory(), O_RDWR);
 }
 

@@ -138,19 +138,17 @@ bool kept_db_has_failed(const struct vnode *file)
 /* One database is open at a time. */
 static const struct kept_db *opened;
 
-static int close_file(sqlite3_file *file)
+static int close_file(sqlite3_file *)
 {
-    (void)file;
     opened = nullptr;
     return SQLITE_OK;
 }
 
-static int read_file(sqlite3_file *file, void *to, int size, sqlite3_int64 at)
+static int read_file(sqlite3_file *, void *to, int size, sqlite3_int64 at)
 {
     static uint8_t page[PAGE];
     uint32_t number = (uint32_t)(at / PAGE) + 1;
 
-    (void)file;
     if (at % PAGE + size > PAGE) {
         return SQLITE_CORRUPT;
     }
@@ -164,30 +162,25 @@ static int read_file(sqlite3_file *file, void *to, int size, sqlite3_int64 at)
     return SQLITE_OK;
 }
 
-static int get_size(sqlite3_file *file, sqlite3_int64 *ret_size)
+static int get_size(sqlite3_file *, sqlite3_int64 *ret_size)
 {
-    (void)file;
     *ret_size = (sqlite3_int64)opened->n_pages * (sqlite3_int64)PAGE;
     return SQLITE_OK;
 }
 
-static int control(sqlite3_file *file, int op, void *argument)
+static int control(sqlite3_file *, int, void *)
 {
-    (void)file;
-    (void)op;
-    (void)argument;
     return SQLITE_NOTFOUND;
 }
 
 /* SQLite neither locks such a file nor looks for its journal. */
-static int describe(sqlite3_file *file)
+static int describe(sqlite3_file *)
 {
-    (void)file;
     return SQLITE_IOCAP_IMMUTABLE;
 }
 
-static int open_file(sqlite3_vfs *vfs,
-                     const char *path,
+static int open_file(sqlite3_vfs *,
+                     const char *,
                      sqlite3_file *file,
                      int flags,
                      int *ret_flags)
@@ -201,20 +194,14 @@ static int open_file(sqlite3_vfs *vfs,
         .xDeviceCharacteristics = describe,
     };
 
-    (void)vfs;
-    (void)path;
     assert((flags & SQLITE_OPEN_MAIN_DB) != 0);
     file->pMethods = &methods;
     *ret_flags = flags;
     return SQLITE_OK;
 }
 
-static int copy_path(sqlite3_vfs *vfs,
-                     const char *path,
-                     int size,
-                     char *ret_path)
+static int copy_path(sqlite3_vfs *, const char *path, int size, char *ret_path)
 {
-    (void)vfs;
     (void)sqlite3_snprintf(size, ret_path, "%s", path);
     return SQLITE_OK;
 }

@@ -173,11 +173,8 @@ static void put_prefix(struct episode *episode,
 }
 
 /* fs_list_query.needs_info */
-static bool needs_all(void *context, const char *name, mode_t type)
+static bool needs_all(void *, const char *, mode_t)
 {
-    (void)context;
-    (void)name;
-    (void)type;
     return true;
 }
 

@@ -3,17 +3,13 @@
 #include "common/rpc/grpc/rpc_self_check.h"
 #include "tests/sim/cluster/os/replace.h"
 
-void rpc_log_redirect(void (*sink)(const char *file,
-                                   int line,
-                                   const char *message))
+void rpc_log_redirect(void (*)(const char *file, int line, const char *message))
 {
-    (void)sink;
 }
 
 REPLACE(rpc_self_check_warn);
 
 /* The simulated gRPC has nothing that the check could find. */
-void sim_rpc_self_check_warn(int port, bool is_secure)
+void sim_rpc_self_check_warn(int, bool)
 {
-    (void)port, (void)is_secure;
 }

@@ -12,11 +12,10 @@ int transfer_main(int argc, char **argv);
 
 REPLACE(program_exec);
 
-void sim_program_exec(const char *folder, const char *name, char *const *argv)
+void sim_program_exec(const char *folder, const char *, char *const *argv)
 {
     int argc = 0;
 
-    (void)name;
     if (strcmp(folder, "storaged") == 0) {
         family_exec(argv);
     }

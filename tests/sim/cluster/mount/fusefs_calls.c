@@ -202,8 +202,7 @@ pid_t sim_waitpid(pid_t pid, int *ret_status, int options)
     return pid;
 }
 
-int sim_waitid(idtype_t type, id_t id, siginfo_t *ret_info, int options)
+int sim_waitid(idtype_t, id_t, siginfo_t *, int)
 {
-    (void)type, (void)id, (void)ret_info, (void)options;
     return finish(-ECHILD);
 }

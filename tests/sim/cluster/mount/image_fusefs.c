@@ -102,10 +102,9 @@ static struct fusefs_fds fds_of(const struct succession *succession)
 }
 
 int sim_succession_spawn(const struct succession *succession,
-                         const char *program,
+                         const char *,
                          pid_t *ret_pid)
 {
-    (void)program;
     *ret_pid = fusefs_spawn(fds_of(succession));
     return 0;
 }
@@ -116,56 +115,48 @@ int sim_respawn_announce(const struct succession *succession, pid_t pid)
     return 0;
 }
 
-int sim_guard_start(const struct mountpoint_line *mount,
-                    int device,
-                    int parent_fd,
+int sim_guard_start(const struct mountpoint_line *,
+                    int,
+                    int,
                     int session_fd,
                     pid_t *ret_guard)
 {
-    (void)mount, (void)device, (void)parent_fd;
     fusefs_guard(session_fd);
     *ret_guard = 0;
     return 0;
 }
 
-int sim_mount_signals_start(struct mount *mount)
+int sim_mount_signals_start(struct mount *)
 {
-    (void)mount;
     return 0;
 }
 
-void sim_mount_signals_stop(struct mount *mount)
+void sim_mount_signals_stop(struct mount *)
 {
-    (void)mount;
 }
 
 /* ------------------------------------ the journal's files, which it maps */
 
-void sim_mount_journal_require(struct mount *mount)
+void sim_mount_journal_require(struct mount *)
 {
-    (void)mount;
 }
 
-void sim_mount_journal_begin(struct mount *mount)
+void sim_mount_journal_begin(struct mount *)
 {
-    (void)mount;
 }
 
-void sim_mount_journal_check(struct mount *mount)
+void sim_mount_journal_check(struct mount *)
 {
-    (void)mount;
 }
 
-void sim_status_journals_print(FILE *file)
+void sim_status_journals_print(FILE *)
 {
-    (void)file;
 }
 
 /* ---------------------- the machine, which has no systemd and never sleeps */
 
-int sim_netdev_mark(const char *mountpoint)
+int sim_netdev_mark(const char *)
 {
-    (void)mountpoint;
     return 0;
 }
 
@@ -179,9 +170,8 @@ bool sim_scope_is_service(void)
     return false;
 }
 
-bool sim_manager_has_thread(uint32_t tid)
+bool sim_manager_has_thread(uint32_t)
 {
-    (void)tid;
     return false;
 }
 
@@ -190,30 +180,25 @@ bool sim_manager_is_stopping(void)
     return false;
 }
 
-int sim_sleep_watch_new(struct inflight *inflight,
-                        struct sleep_watch **ret_watch)
+int sim_sleep_watch_new(struct inflight *, struct sleep_watch **)
 {
-    (void)inflight, (void)ret_watch;
     return -EOPNOTSUPP;
 }
 
 /* -------------------------------------------------------------------- /proc */
 
-int sim_mount_locate(struct mount *mount)
+int sim_mount_locate(struct mount *)
 {
-    (void)mount;
     return -ENOENT;
 }
 
-int sim_bdi_open(dev_t device)
+int sim_bdi_open(dev_t)
 {
-    (void)device;
     return -1;
 }
 
-void sim_bdi_set_readahead(int bdi, unsigned kib)
+void sim_bdi_set_readahead(int, unsigned)
 {
-    (void)bdi, (void)kib;
 }
 
 enum caller_state sim_caller_state(uint32_t tid)
@@ -226,11 +211,8 @@ struct system_call sim_caller_system_call(uint32_t thread)
     return program_call_of(thread);
 }
 
-void sim_inner_mounts_find(dev_t device,
-                           const char *directory,
-                           struct inner_mounts *ret_mounts)
+void sim_inner_mounts_find(dev_t, const char *, struct inner_mounts *ret_mounts)
 {
-    (void)device, (void)directory;
     *ret_mounts = (struct inner_mounts){ .is_found = false };
 }
 
@@ -244,15 +226,13 @@ int sim_fuse_req_getgroups(fuse_req_t req, int size, gid_t ret_groups[])
 /* ------------------------------------------------------------------ libfuse */
 
 /* All processes share the real library, and its global variables. */
-void sim_fuse_set_log_func(fuse_log_func_t log)
+void sim_fuse_set_log_func(fuse_log_func_t)
 {
-    (void)log;
 }
 
 /* It would close a real descriptor. */
-void sim_fuse_session_destroy(struct fuse_session *session)
+void sim_fuse_session_destroy(struct fuse_session *)
 {
-    (void)session;
 }
 
 static struct {
@@ -292,9 +272,8 @@ static void work(void *session)
 }
 
 int sim_fuse_session_loop_mt(struct fuse_session *session,
-                             struct fuse_loop_config *config)
+                             struct fuse_loop_config *)
 {
-    (void)config;
     add_worker(session);
     while (workers.n > 0) {
         (void)thread_wait(&workers.ended, NEVER);

@@ -363,7 +363,7 @@ grpc_call_error grpc_call_start_batch(grpc_call *call,
 /* NOLINTNEXTLINE(readability-function-size): the parameters are given */
 grpc_call *grpc_channel_create_call(grpc_channel *channel,
                                     grpc_call *parent_call,
-                                    uint32_t propagation_mask,
+                                    uint32_t,
                                     grpc_completion_queue *completion_queue,
                                     grpc_slice method,
                                     const grpc_slice *host,
@@ -373,7 +373,6 @@ grpc_call *grpc_channel_create_call(grpc_channel *channel,
     static uint64_t n_exchanges;
     struct exchange *exchange = sim_alloc(sizeof *exchange);
 
-    (void)propagation_mask;
     assert(parent_call == nullptr && host == nullptr && reserved == nullptr);
     assert(GRPC_SLICE_LENGTH(method) < sizeof exchange->method);
     memcpy(exchange->method, GRPC_SLICE_START_PTR(method),
@@ -418,9 +417,8 @@ char *grpc_call_get_peer(grpc_call *call)
     return sim_format("ipv4:%s:%d", peer->machine->address, port);
 }
 
-grpc_auth_context *grpc_call_auth_context(grpc_call *call)
+grpc_auth_context *grpc_call_auth_context(grpc_call *)
 {
-    (void)call;
     return nullptr;
 }
 

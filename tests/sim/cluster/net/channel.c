@@ -177,11 +177,10 @@ grpc_channel *grpc_channel_create(const char *target,
     return channel;
 }
 
-grpc_channel *grpc_lame_client_channel_create(const char *target,
+grpc_channel *grpc_lame_client_channel_create(const char *,
                                               grpc_status_code error_code,
-                                              const char *error_message)
+                                              const char *)
 {
-    (void)target, (void)error_message;
     assert(error_code == GRPC_STATUS_UNAVAILABLE);
     return new_channel(GRPC_CHANNEL_SHUTDOWN);
 }
@@ -203,7 +202,6 @@ grpc_channel_credentials *grpc_insecure_credentials_create(void)
     return (grpc_channel_credentials *)&plain_text;
 }
 
-void grpc_channel_credentials_release(grpc_channel_credentials *creds)
+void grpc_channel_credentials_release(grpc_channel_credentials *)
 {
-    (void)creds;
 }

@@ -223,12 +223,11 @@ static void close_epoll(struct pollable *pollable)
 
 static const struct pollable_type epoll_type = { nullptr, close_epoll };
 
-int sim_epoll_create1(int flags)
+int sim_epoll_create1(int)
 {
     struct epoll *epoll =
         pollable_new(&epoll_type, sizeof *epoll, process_self());
 
-    (void)flags;
     TAILQ_INIT(&epoll->members);
     return epoll->pollable.fd;
 }
@@ -296,12 +295,11 @@ static short counter_events(const struct pollable *pollable)
 
 static const struct pollable_type counter_type = { counter_events, nullptr };
 
-int sim_eventfd(unsigned count, int flags)
+int sim_eventfd(unsigned count, int)
 {
     struct counter *counter =
         pollable_new(&counter_type, sizeof *counter, process_self());
 
-    (void)flags;
     counter->n = count;
     return counter->pollable.fd;
 }

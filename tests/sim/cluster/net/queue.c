@@ -106,9 +106,8 @@ grpc_completion_queue *grpc_completion_queue_create_for_next(void *reserved)
 }
 
 const grpc_completion_queue_factory *grpc_completion_queue_factory_lookup(
-    const grpc_completion_queue_attributes *attributes)
+    const grpc_completion_queue_attributes *)
 {
-    (void)attributes;
     return nullptr;
 }
 

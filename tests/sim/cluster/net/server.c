@@ -246,11 +246,10 @@ static struct method *add_method(grpc_server *server, char *path)
     return method;
 }
 
-grpc_server *grpc_server_create(const grpc_channel_args *args, void *reserved)
+grpc_server *grpc_server_create(const grpc_channel_args *, void *)
 {
     grpc_server *server = sim_alloc(sizeof *server);
 
-    (void)args, (void)reserved;
     server->process = process_self();
     server->unknown = add_method(server, nullptr);
     server->next = servers[server->process->machine->number % N_BUCKETS];
@@ -258,23 +257,20 @@ grpc_server *grpc_server_create(const grpc_channel_args *args, void *reserved)
     return server;
 }
 
-void *grpc_server_register_method(
-    grpc_server *server,
-    const char *method,
-    const char *host,
-    grpc_server_register_method_payload_handling payload_handling,
-    uint32_t flags)
+void *grpc_server_register_method(grpc_server *server,
+                                  const char *method,
+                                  const char *host,
+                                  grpc_server_register_method_payload_handling,
+                                  uint32_t flags)
 {
-    (void)payload_handling;
     assert(host == nullptr && flags == 0);
     return add_method(server, sim_format("%s", method));
 }
 
-void grpc_server_register_completion_queue(grpc_server *server,
-                                           grpc_completion_queue *cq,
-                                           void *reserved)
+void grpc_server_register_completion_queue(grpc_server *,
+                                           grpc_completion_queue *,
+                                           void *)
 {
-    (void)server, (void)cq, (void)reserved;
 }
 
 grpc_server_credentials *grpc_insecure_server_credentials_create(void)
@@ -284,9 +280,8 @@ grpc_server_credentials *grpc_insecure_server_credentials_create(void)
     return (grpc_server_credentials *)&plain_text;
 }
 
-void grpc_server_credentials_release(grpc_server_credentials *creds)
+void grpc_server_credentials_release(grpc_server_credentials *)
 {
-    (void)creds;
 }
 
 int grpc_server_add_http2_port(grpc_server *server,

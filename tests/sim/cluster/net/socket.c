@@ -191,9 +191,8 @@ int sim_getaddrinfo(const char *host,
 }
 
 /* A machine has no second address for the caller to find. */
-int sim_getifaddrs(struct ifaddrs **ret_interfaces)
+int sim_getifaddrs(struct ifaddrs **)
 {
-    (void)ret_interfaces;
     errno = ENOSYS;
     return -1;
 }

@@ -223,9 +223,8 @@ char *sim_strndup(const char *text, size_t length_max)
     return copy_text(text, strnlen(text, length_max), CALLER);
 }
 
-static void release(void *caller, void *block)
+static void release(void *, void *block)
 {
-    (void)caller;
     free(block);
 }
 

@@ -23,28 +23,24 @@ mode_t sim_umask(mode_t mask)
     return old;
 }
 
-FILE *sim_setmntent(const char *path, const char *mode)
+FILE *sim_setmntent(const char *, const char *)
 {
-    (void)path, (void)mode;
     return nullptr;
 }
 
-struct passwd *sim_getpwnam(const char *name)
+struct passwd *sim_getpwnam(const char *)
 {
-    (void)name;
     return nullptr;
 }
 
-int sim_inotify_init1(int flags)
+int sim_inotify_init1(int)
 {
-    (void)flags;
     errno = ENOSYS;
     return -1;
 }
 
-int sim_inotify_add_watch(int fd, const char *path, uint32_t mask)
+int sim_inotify_add_watch(int, const char *, uint32_t)
 {
-    (void)fd, (void)path, (void)mask;
     errno = EBADF;
     return -1;
 }

@@ -114,11 +114,10 @@ int sim_clock_gettime(clockid_t clock, struct timespec *ret_now)
     return 0;
 }
 
-int sim_gettimeofday(struct timeval *ret_now, void *zone)
+int sim_gettimeofday(struct timeval *ret_now, void *)
 {
     int64_t ns = machine_clock_ns(process_self()->machine, CLOCK_REALTIME);
 
-    (void)zone;
     *ret_now = (struct timeval){ ns / SECOND, ns % SECOND / MICROSECOND };
     return 0;
 }
@@ -138,9 +137,8 @@ struct tm *sim_localtime_r(const time_t *time, struct tm *ret_parts)
     return gmtime_r(time, ret_parts);
 }
 
-int sim_nanosleep(const struct timespec *time, struct timespec *ret_left)
+int sim_nanosleep(const struct timespec *time, struct timespec *)
 {
-    (void)ret_left;
     thread_sleep(time->tv_sec * SECOND + time->tv_nsec);
     return 0;
 }

@@ -62,9 +62,8 @@ void sim___assert_fail(const char *assertion,
              assertion);
 }
 
-int sim_execve(const char *path, char *const *argv, char *const *environment)
+int sim_execve(const char *path, char *const *, char *const *environment)
 {
-    (void)argv;
     assert(strcmp(path, "/proc/self/exe") == 0);
     for (char *const *variable = environment; *variable != nullptr;
          variable++) {
@@ -88,23 +87,18 @@ int sim_sigtimedwait(const sigset_t *signals,
     return process->signal != 0 ? process->signal : -1;
 }
 
-int sim_sigaction(int signo,
-                  const struct sigaction *action,
-                  struct sigaction *ret_old)
+int sim_sigaction(int, const struct sigaction *, struct sigaction *)
 {
-    (void)signo, (void)action, (void)ret_old;
     return 0;
 }
 
-sighandler_t sim_signal(int signo, sighandler_t handler)
+sighandler_t sim_signal(int, sighandler_t)
 {
-    (void)signo, (void)handler;
     return SIG_DFL;
 }
 
-int sim_pthread_sigmask(int how, const sigset_t *signals, sigset_t *ret_old)
+int sim_pthread_sigmask(int, const sigset_t *, sigset_t *)
 {
-    (void)how, (void)signals, (void)ret_old;
     return 0;
 }
 
@@ -141,38 +135,34 @@ gid_t sim_getegid(void)
 }
 
 /* NOLINTBEGIN(readability-non-const-parameter): the types are given */
-int sim_getpwuid_r(uid_t uid,
-                   struct passwd *entry,
-                   char *buffer,
-                   size_t size,
+int sim_getpwuid_r(uid_t,
+                   struct passwd *,
+                   char *,
+                   size_t,
                    struct passwd **ret_entry)
 {
-    (void)uid, (void)entry, (void)buffer, (void)size;
     *ret_entry = nullptr;
     return 0;
 }
 
-int sim_getgrgid_r(gid_t gid,
-                   struct group *entry,
-                   char *buffer,
-                   size_t size,
+int sim_getgrgid_r(gid_t,
+                   struct group *,
+                   char *,
+                   size_t,
                    struct group **ret_entry)
 {
-    (void)gid, (void)entry, (void)buffer, (void)size;
     *ret_entry = nullptr;
     return 0;
 }
 
-int sim_sd_watchdog_enabled(int unsets, uint64_t *ret_us)
+int sim_sd_watchdog_enabled(int, uint64_t *)
 {
-    (void)unsets, (void)ret_us;
     return 0;
 }
 /* NOLINTEND(readability-non-const-parameter) */
 
-int sim_sd_notify(int unsets, const char *state)
+int sim_sd_notify(int, const char *state)
 {
-    (void)unsets;
     if (strncmp(state, "READY=1", strlen("READY=1")) == 0) {
         process_self()->is_ready = true;
         thread_wake_all(&process_self()->changed);
@@ -186,9 +176,8 @@ int sim_gethostname(char *ret_name, size_t size)
     return 0;
 }
 
-int sim_isatty(int fd)
+int sim_isatty(int)
 {
-    (void)fd;
     errno = ENOTTY;
     return 0;
 }
@@ -223,27 +212,23 @@ int sim_getrlimit64(__rlimit_resource_t resource, struct rlimit64 *ret_limit)
     return 0;
 }
 
-int sim_setrlimit64(__rlimit_resource_t resource, const struct rlimit64 *limit)
+int sim_setrlimit64(__rlimit_resource_t, const struct rlimit64 *)
 {
-    (void)resource, (void)limit;
     return 0;
 }
 
-int sim_mallopt(int parameter, int value)
+int sim_mallopt(int, int)
 {
-    (void)parameter, (void)value;
     return 1;
 }
 
-int sim_malloc_trim(size_t pad)
+int sim_malloc_trim(size_t)
 {
-    (void)pad;
     return 0;
 }
 
-ssize_t sim_getrandom(void *ret_bytes, size_t size, unsigned flags)
+ssize_t sim_getrandom(void *ret_bytes, size_t size, unsigned)
 {
-    (void)flags;
     rng_fill(&process_self()->rng, ret_bytes, size);
     return (ssize_t)size;
 }

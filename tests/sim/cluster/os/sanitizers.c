@@ -32,9 +32,8 @@ const char *address_options(void)
            "detect_stack_use_after_return=0";
 }
 
-static void on_address_report(const char *report)
+static void on_address_report(const char *)
 {
-    (void)report;
     report_stack();
     sim_fail("address sanitizer", "%s", address_error_kind());
 }

@@ -69,11 +69,9 @@ void patterns_fix_choices(void)
 
 static void count_request(const struct machine *from,
                           const char *method,
-                          const uint8_t *message,
-                          size_t size)
+                          const uint8_t *,
+                          size_t)
 {
-    (void)message;
-    (void)size;
     n_rpcs += from == measured->machine &&
               fnmatch("*/@(Heartbeat|RenewShares|GetMap|Hello|Pace)", method,
                       FNM_EXTMATCH) != 0;

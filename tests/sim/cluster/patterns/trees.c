@@ -98,11 +98,10 @@ static void make_one(struct job *job)
     job_put(job, job_path(job, "file"), O_EXCL, SMALL_SIZE);
 }
 
-static void stat_entry(struct job *job, const char *path, mode_t type)
+static void stat_entry(struct job *job, const char *path, mode_t)
 {
     struct stat attr;
 
-    (void)type;
     CALL(job, stat, path, &attr);
 }
 

@@ -67,9 +67,8 @@ static void parse_choice(char *text)
     choice_override(pattern, parse_number(text));
 }
 
-static void stop(void *context)
+static void stop(void *)
 {
-    (void)context;
     sim_fail("stopped", "by --stop");
 }
 

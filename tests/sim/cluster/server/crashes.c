@@ -71,9 +71,8 @@ static void crash(void)
     }
 }
 
-static void run(void *context)
+static void run(void *)
 {
-    (void)context;
     crash();
     if (rng_one_in(&own, 3)) {
         thread_sleep(100 * MILLISECOND);

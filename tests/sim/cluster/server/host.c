@@ -53,9 +53,8 @@ static void start_server(void)
     free(address);
 }
 
-static void supervise(void *context)
+static void supervise(void *)
 {
-    (void)context;
     for (;;) {
         struct process *server = sim_host.server;
 

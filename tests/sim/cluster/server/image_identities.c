@@ -60,13 +60,12 @@ int sim_authority_load(const char *path,
     return check_file(path, AUTHORITY, msg);
 }
 
-int sim_authority_issue(const struct authority *authority,
-                        const struct role *role,
-                        int64_t valid_s,
+int sim_authority_issue(const struct authority *,
+                        const struct role *,
+                        int64_t,
                         const char *path,
                         struct errmsg *msg)
 {
-    (void)authority, (void)role, (void)valid_s;
     return server_files_describe(pem_file_write(path, IDENTITY, false), path,
                                  msg);
 }
@@ -80,13 +79,12 @@ int sim_identity_load(const char *path,
 }
 
 int sim_identity_renewer_load(const char *path,
-                              const char *authority,
-                              const char *dir,
-                              uint32_t id,
+                              const char *,
+                              const char *,
+                              uint32_t,
                               struct identity **ret_identity,
                               struct errmsg *msg)
 {
-    (void)authority, (void)dir, (void)id;
     return sim_identity_load(path, ret_identity, msg);
 }
 

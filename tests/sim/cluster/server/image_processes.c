@@ -86,9 +86,8 @@ int sim_subprocess_watch_signals(void)
     return reserve_descriptor();
 }
 
-int sim_subprocess_next_signal(int signals)
+int sim_subprocess_next_signal(int)
 {
-    (void)signals;
     return family_next_signal();
 }
 
@@ -143,14 +142,13 @@ struct control_call {
     struct errmsg msg;
 };
 
-int sim_host_control_listen(const char *dir)
+int sim_host_control_listen(const char *)
 {
-    (void)dir;
     *family_control() = (struct control_socket){ .listener = process_self() };
     return reserve_descriptor();
 }
 
-int sim_host_control_call(const char *dir,
+int sim_host_control_call(const char *,
                           const struct host_request *request,
                           struct errmsg *msg)
 {
@@ -159,7 +157,6 @@ int sim_host_control_call(const char *dir,
     static struct control_call *volatile call;
 
     call = malloc(sizeof *call);
-    (void)dir;
     assert(call != nullptr);
     *call = (struct control_call){ .caller = process_self(),
                                    .request = *request,
@@ -187,11 +184,10 @@ int sim_host_control_accept(int listener, struct host_request *ret_request)
     return listener;
 }
 
-void sim_host_control_reply(int connection, int rc, const struct errmsg *msg)
+void sim_host_control_reply(int, int rc, const struct errmsg *msg)
 {
     struct control_call *call = family_control()->accepted;
 
-    (void)connection;
     call->rc = rc;
     call->msg = *msg;
     call->has_reply = true;

@@ -372,11 +372,10 @@ static bool replace_working_disk(enum margin margin, struct rng *rng)
     return true;
 }
 
-static bool add_disk(enum margin margin, struct rng *rng)
+static bool add_disk(enum margin, struct rng *rng)
 {
     struct drive *drive;
 
-    (void)margin;
     if (sim_host.n_drives == HOST_DRIVES_MAX) {
         return false;
     }
@@ -389,13 +388,12 @@ static bool add_disk(enum margin margin, struct rng *rng)
 }
 
 /* A server that began with three disks has a policy that needs three. */
-static bool remove_disk(enum margin margin, struct rng *rng)
+static bool remove_disk(enum margin, struct rng *rng)
 {
     struct drive **place = pick(rng);
     const struct drive *drive = *place;
     unsigned node;
 
-    (void)margin;
     if (sim_host.n_drives <= n_fewest) {
         return false;
     }
@@ -414,9 +412,8 @@ static bool remove_disk(enum margin margin, struct rng *rng)
     return true;
 }
 
-static bool crash_or_restart(enum margin margin, struct rng *rng)
+static bool crash_or_restart(enum margin, struct rng *rng)
 {
-    (void)margin;
     notes_hurry();
     crashes_arm(rng);
     if (rng_one_in(rng, 2)) {
@@ -464,9 +461,8 @@ static void take_step(struct rng *rng)
     }
 }
 
-static void fail_run(void *context)
+static void fail_run(void *)
 {
-    (void)context;
     sim_fail("server scenario does not end", "after %d s",
              (int)(RUN_NS / SECOND));
 }

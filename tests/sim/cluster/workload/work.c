@@ -160,9 +160,8 @@ void work_prepare(void)
     cold = mount_new("cold", MOUNT_PLAIN);
 }
 
-static void age_calls(void *context)
+static void age_calls(void *)
 {
-    (void)context;
     while (now_ns() < work_end_ns) {
         thread_sleep(SECOND);
         calls_age();

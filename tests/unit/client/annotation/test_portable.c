@@ -12,12 +12,8 @@
 
 static uint8_t packed[1u << 16];
 
-static int read_nothing(void *context, uint64_t offset, void *data, size_t size)
+static int read_nothing(void *, uint64_t, void *, size_t)
 {
-    (void)context;
-    (void)offset;
-    (void)data;
-    (void)size;
     return -EIO;
 }
 

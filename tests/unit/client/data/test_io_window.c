@@ -12,9 +12,8 @@
 static unsigned n_threads; /* the jobs that the window lets run */
 
 typeof(thread_pool_resize) __wrap_thread_pool_resize;
-void __wrap_thread_pool_resize(struct thread_pool *pool, unsigned n)
+void __wrap_thread_pool_resize(struct thread_pool *, unsigned n)
 {
-    (void)pool;
     n_threads = n;
 }
 

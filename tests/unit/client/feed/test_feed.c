@@ -16,14 +16,13 @@ static char events[4096];
 static bool skips_modify;
 static int refusal; /* of the next event */
 
-static int note(void *context, const struct feed_event *event)
+static int note(void *, const struct feed_event *event)
 {
     static const char *const kinds[] = { "create", "delete", "move", "modify",
                                          "attrib", "close",  "gap" };
     size_t length = strlen(events);
     bool is_move = event->kind == FEED_MOVE;
 
-    (void)context;
     if (refusal == 0 && !(skips_modify && event->kind == FEED_MODIFY)) {
         (void)snprintf(events + length, sizeof events - length, "%s %s%s%s;",
                        event->is_published ? "put" : kinds[event->kind],

@@ -82,17 +82,15 @@ static void check_stored(uint64_t ino, size_t size)
     file_put(file);
 }
 
-static int by_writeback(struct file *file)
+static int by_writeback(struct file *)
 {
-    (void)file;
     return file_store_commit(file_fake_store(fake), UINT32_MAX);
 }
 
-static int by_syncfs(struct file *file)
+static int by_syncfs(struct file *)
 {
     uint64_t lost;
 
-    (void)file;
     return file_store_sync(file_fake_store(fake), &lost);
 }
 

@@ -92,14 +92,12 @@ WRAP(meta_client_slot_shard);
 WRAP(session_n_writers);
 WRAP(session_number);
 
-int __wrap_meta_client_count_shards(struct meta_client *client,
+int __wrap_meta_client_count_shards(struct meta_client *,
                                     uint32_t first,
                                     size_t n,
-                                    int64_t deadline_ms,
+                                    int64_t,
                                     uint64_t *ret_counts)
 {
-    (void)client;
-    (void)deadline_ms;
     for (size_t i = 0; i < n; i++) {
         ret_counts[i] = loads[first + i].n_inodes;
         n_queries++;
@@ -107,16 +105,14 @@ int __wrap_meta_client_count_shards(struct meta_client *client,
     return 0;
 }
 
-size_t __wrap_meta_client_n_shards(const struct meta_client *client)
+size_t __wrap_meta_client_n_shards(const struct meta_client *)
 {
-    (void)client;
     return N_SHARDS;
 }
 
-uint32_t __wrap_meta_client_slot_shard(const struct meta_client *client,
+uint32_t __wrap_meta_client_slot_shard(const struct meta_client *,
                                        unsigned slot)
 {
-    (void)client;
     return slot / WIDTH;
 }
 
@@ -126,15 +122,13 @@ uint32_t __wrap_meta_client_shard(const struct meta_client *client,
     return __wrap_meta_client_slot_shard(client, ino_slot(ino));
 }
 
-uint32_t __wrap_session_n_writers(struct session *session, uint32_t shard)
+uint32_t __wrap_session_n_writers(struct session *, uint32_t shard)
 {
-    (void)session;
     return loads[shard].n_writers;
 }
 
-uint64_t __wrap_session_number(struct session *session)
+uint64_t __wrap_session_number(struct session *)
 {
-    (void)session;
     return 1;
 }
 

@@ -15,9 +15,8 @@ static int prune_rc;
 static uint64_t last_pruned;
 static unsigned n_prunes;
 
-static int prune(void *context, const uint64_t *inos, size_t n)
+static int prune(void *, const uint64_t *inos, size_t n)
 {
-    (void)context;
     last_pruned = inos[n - 1];
     n_prunes++;
     return prune_rc;

@@ -68,24 +68,18 @@ static void block_if_wanted(uint64_t ino)
     }
 }
 
-static void invalidate(void *context,
-                       uint64_t ino,
-                       uint64_t offset,
-                       uint64_t length)
+static void invalidate(void *, uint64_t ino, uint64_t offset, uint64_t length)
 {
-    (void)context;
     block_if_wanted(ino);
     invalidated_offset = offset;
     invalidated_length = length;
     (void)sem_post(&invalidated);
 }
 
-static void raise_size(void *context, uint64_t ino, uint64_t size)
+static void raise_size(void *, uint64_t, uint64_t size)
 {
     int n;
 
-    (void)context;
-    (void)ino;
     (void)sem_getvalue(&invalidated, &n);
     n_invalidated_at_raise = n;
     raised_size = size;
@@ -97,17 +91,15 @@ static uint64_t export_size(uint64_t size)
     return inode_size_export(inode, size, inode_size_stamp(inode));
 }
 
-static int revalidate(void *context, struct inode *of)
+static int revalidate(void *, struct inode *of)
 {
-    (void)context;
     block_if_wanted(inode_number(of));
     learn(of, shard_version);
     return 0;
 }
 
-static void reply(const void *argument)
+static void reply(const void *)
 {
-    (void)argument;
     (void)sem_post(&replied);
 }
 

@@ -18,31 +18,24 @@ typeof(session_has_feed) __wrap_session_has_feed;
 typeof(session_n_deferred) __wrap_session_n_deferred;
 typeof(session_note_closes) __wrap_session_note_closes;
 
-int __wrap_leases_flush(struct leases *leases)
+int __wrap_leases_flush(struct leases *)
 {
-    (void)leases;
     return 0;
 }
 
-bool __wrap_session_has_feed(const struct session *session)
+bool __wrap_session_has_feed(const struct session *)
 {
-    (void)session;
     return true;
 }
 
-size_t __wrap_session_n_deferred(struct session *session)
+size_t __wrap_session_n_deferred(struct session *)
 {
-    (void)session;
     return 1;
 }
 
 /* NOLINTBEGIN(readability-non-const-parameter): the wrapped signature */
-int __wrap_session_note_closes(struct session *session,
-                               uint64_t *inos,
-                               size_t n)
+int __wrap_session_note_closes(struct session *, uint64_t *, size_t n)
 {
-    (void)session;
-    (void)inos;
     is_reporting = true;
     (void)poll(nullptr, 0, 100);
     n_reported += n;

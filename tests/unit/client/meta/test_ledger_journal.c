@@ -54,12 +54,11 @@ static void set_up(void)
     n_changes = n_settled = 0;
 }
 
-static void remove_journal(void *context,
+static void remove_journal(void *,
                            const char *path,
-                           const struct journal_dir *dir,
-                           int rc)
+                           const struct journal_dir *,
+                           int)
 {
-    (void)context, (void)dir, (void)rc;
     journal_dir_remove(path);
 }
 

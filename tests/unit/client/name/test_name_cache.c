@@ -41,9 +41,8 @@ typeof(meta_client_shard) __wrap_meta_client_shard;
 typeof(meta_client_attr_is_partial) __wrap_meta_client_attr_is_partial;
 typeof(meta_client_round_trip_ms) __wrap_meta_client_round_trip_ms;
 
-size_t __wrap_meta_client_round_trip_ms(const struct meta_client *client)
+size_t __wrap_meta_client_round_trip_ms(const struct meta_client *)
 {
-    (void)client;
     return 0;
 }
 
@@ -69,13 +68,12 @@ static void grant(Gabion__ReadDirReply *page)
     }
 }
 
-int __wrap_meta_client_read_dir(struct meta_client *client,
+int __wrap_meta_client_read_dir(struct meta_client *,
                                 const Gabion__ReadDirRequest *query,
                                 Gabion__ReadDirReply **ret_reply)
 {
     Gabion__ReadDirRequest request = *query;
 
-    (void)client;
     request.limit = MIN(request.limit, page_max);
     ck_assert_int_eq((is_old_node ? meta_read_dir : meta_read_names)(
                          shard.reader, &request, ret_reply),
@@ -103,14 +101,13 @@ static Gabion__Attr read_name(uint64_t parent, const char *name)
     return attr;
 }
 
-int __wrap_meta_client_find_name(struct meta_client *client,
+int __wrap_meta_client_find_name(struct meta_client *,
                                  const Gabion__LookupRequest *query,
                                  Gabion__AttrReply **ret_reply)
 {
     Gabion__LookupRequest request = *query;
     Gabion__AttrReply *reply;
 
-    (void)client;
     request.range_limit = is_old_node ? 0 : MIN(request.range_limit, page_max);
     ck_assert_int_eq(meta_read_lookup(shard.reader, &request, &reply), 0);
     reply->is_shared = true;
@@ -127,7 +124,7 @@ int __wrap_meta_client_find_name(struct meta_client *client,
     return reply != nullptr ? 0 : -ENOENT;
 }
 
-int __wrap_meta_client_get_attrs(struct meta_client *client,
+int __wrap_meta_client_get_attrs(struct meta_client *,
                                  uint64_t ino,
                                  uint64_t *also,
                                  size_t n,
@@ -135,7 +132,6 @@ int __wrap_meta_client_get_attrs(struct meta_client *client,
 {
     Gabion__GetAttrRequest request = { .ino = ino, .n_also = n };
 
-    (void)client;
     request.also = also;
     ck_assert_int_eq(meta_read_attr(shard.reader, &request, ret_reply), 0);
     for (size_t i = 0; i < (*ret_reply)->n_also; i++) {
@@ -145,29 +141,22 @@ int __wrap_meta_client_get_attrs(struct meta_client *client,
     return 0;
 }
 
-uint32_t __wrap_meta_client_shard(const struct meta_client *client,
-                                  uint64_t ino)
+uint32_t __wrap_meta_client_shard(const struct meta_client *, uint64_t)
 {
-    (void)client;
-    (void)ino;
     return 0;
 }
 
-bool __wrap_meta_client_attr_is_partial(const struct meta_client *client,
-                                        uint64_t parent,
+bool __wrap_meta_client_attr_is_partial(const struct meta_client *,
+                                        uint64_t,
                                         const Gabion__Attr *attr)
 {
-    (void)client;
-    (void)parent;
     return attr->data_version == 0;
 }
 
 /* ----------------------------------------------------------------- fixture */
 
-static int flush(void *context, uint64_t ino)
+static int flush(void *, uint64_t)
 {
-    (void)context;
-    (void)ino;
     return 0;
 }
 

@@ -21,9 +21,8 @@ static struct system_call call;
 static uint32_t caller;
 static int64_t stalled_ms;
 
-static struct system_call probe(uint32_t thread)
+static struct system_call probe(uint32_t)
 {
-    (void)thread;
     return call;
 }
 

@@ -29,11 +29,8 @@ int __wrap_meta_client_inspect_all(struct meta_client *client,
 }
 
 /* fs_list_query.needs_info */
-static bool needs_all(void *context, const char *name, mode_t type)
+static bool needs_all(void *, const char *, mode_t)
 {
-    (void)context;
-    (void)name;
-    (void)type;
     return true;
 }
 

@@ -42,24 +42,15 @@ int sched_yield(void)
     return 0;
 }
 
-static void start(struct block_io *io,
-                  struct block_queue *queue,
-                  struct block_op *op)
+static void start(struct block_io *, struct block_queue *, struct block_op *op)
 {
-    (void)io;
-    (void)queue;
     started = op;
     n_rpcs++;
 }
 
 /* A get's result is its offset, so that results cannot be confused. */
-static int wait_for_reply(struct block_io *io,
-                          struct block_queue *queue,
-                          int64_t deadline_ms)
+static int wait_for_reply(struct block_io *, struct block_queue *, int64_t)
 {
-    (void)io;
-    (void)queue;
-    (void)deadline_ms;
     while (sem_wait(&may_reply) != 0) {
     }
     started->result_length = started->offset;

@@ -43,14 +43,13 @@ static _Atomic uint64_t refused_node;
 static atomic_bool is_express_blocked;
 
 /* rpc_guard.admit */
-static int admit(void *context,
+static int admit(void *,
                  const struct rpc_caller *caller,
                  const struct rpc_method *method,
                  struct errmsg *why)
 {
     struct certificate certificate;
 
-    (void)context;
     while (is_express_blocked && express_hook_is_serving()) {
         (void)poll(nullptr, 0, 10);
     }

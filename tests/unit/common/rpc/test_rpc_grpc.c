@@ -40,12 +40,11 @@ static void choose_peer(int port)
 }
 
 /* rpc_guard.admit */
-static int admit_all(void *context,
-                     const struct rpc_caller *caller,
-                     const struct rpc_method *method,
-                     struct errmsg *why)
+static int admit_all(void *,
+                     const struct rpc_caller *,
+                     const struct rpc_method *,
+                     struct errmsg *)
 {
-    (void)context, (void)caller, (void)method, (void)why;
     return 0;
 }
 

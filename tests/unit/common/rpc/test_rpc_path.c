@@ -40,13 +40,12 @@ static struct rpc_request *_Atomic held;
 static int closed_fd; /* bound, but not listening */
 static unsigned closed_port;
 
-static void handle_sync(struct rpc_request *request, void *context)
+static void handle_sync(struct rpc_request *request, void *)
 {
     const Gabion__SyncBlocksRequest *message =
         (const void *)rpc_request_message(request);
     Gabion__SyncBlocksReply reply;
 
-    (void)context;
     gabion__sync_blocks_reply__init(&reply);
     reply.instance = 42; /* as rpc_sync() expects */
     if (message->cluster == ORDER_HOLD) {
@@ -286,9 +285,8 @@ START_TEST(a_slow_node_is_avoided_until_it_recovers)
 END_TEST
 
 /* path_directory.find: all nodes have the address `context`. */
-static const char *find_any(void *context, uint32_t node)
+static const char *find_any(void *context, uint32_t)
 {
-    (void)node;
     return context;
 }
 

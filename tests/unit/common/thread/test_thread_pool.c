@@ -224,9 +224,8 @@ static void record(struct pool_job *job)
     }
 }
 
-static void block(struct pool_job *job)
+static void block(struct pool_job *)
 {
-    (void)job;
     (void)sem_post(&job_entered);
     wait_for(&job_go);
 }

@@ -112,9 +112,8 @@ static void arrive(struct world *world, struct disk *disk)
     world->is_admitting = true;
 }
 
-static bool kill_server(struct world *world, struct disk *unused)
+static bool kill_server(struct world *world, struct disk *)
 {
-    (void)unused;
     for (size_t i = 0; i < N_DISKS; i++) {
         set_presence(&world->disks[i], TAKEOVER_ABSENT);
     }
@@ -123,9 +122,8 @@ static bool kill_server(struct world *world, struct disk *unused)
     return true;
 }
 
-static bool start_server(struct world *world, struct disk *unused)
+static bool start_server(struct world *world, struct disk *)
 {
-    (void)unused;
     if (world->is_running) {
         return false;
     }
@@ -304,27 +302,23 @@ static bool step(struct world *world, enum outcome outcome)
     return outcome != STEP_IS_KILLED_BEFORE_SYNC || kill_server(world, nullptr);
 }
 
-static bool step_succeeds(struct world *world, struct disk *unused)
+static bool step_succeeds(struct world *world, struct disk *)
 {
-    (void)unused;
     return step(world, STEP_SUCCEEDS);
 }
 
-static bool step_fails(struct world *world, struct disk *unused)
+static bool step_fails(struct world *world, struct disk *)
 {
-    (void)unused;
     return step(world, STEP_FAILS);
 }
 
-static bool step_fails_to_sync(struct world *world, struct disk *unused)
+static bool step_fails_to_sync(struct world *world, struct disk *)
 {
-    (void)unused;
     return step(world, STEP_FAILS_TO_SYNC);
 }
 
-static bool step_is_killed(struct world *world, struct disk *unused)
+static bool step_is_killed(struct world *world, struct disk *)
 {
-    (void)unused;
     return step(world, STEP_IS_KILLED_BEFORE_SYNC);
 }
 
@@ -377,9 +371,8 @@ static bool replace(struct world *world, struct disk *disk)
 /* ---------------------------------------------------------------- the nodes */
 
 /* A write to paired replicas changes nothing in this model. */
-static bool write_alone(struct world *world, struct disk *disk)
+static bool write_alone(struct world *, struct disk *disk)
 {
-    (void)world;
     if (!node_runs(disk) || disk->replica != REPLICA_SOLE) {
         return false;
     }
@@ -402,26 +395,23 @@ static bool join(struct world *world, struct disk *disk)
 
 /* ------------------------------------------------------------- the hardware */
 
-static bool vanish(struct world *world, struct disk *disk)
+static bool vanish(struct world *, struct disk *disk)
 {
-    (void)world;
     disk->is_mounted = false;
     disk->visible = disk->durable;
     return true;
 }
 
 /* The server's lock keeps a failed filesystem from being mounted again. */
-static bool come_back(struct world *world, struct disk *disk)
+static bool come_back(struct world *, struct disk *disk)
 {
-    (void)world;
     disk->is_mounted |=
         disk->presence == TAKEOVER_ABSENT || disk->presence == TAKEOVER_SUSPECT;
     return true;
 }
 
-static bool write_back(struct world *world, struct disk *disk)
+static bool write_back(struct world *, struct disk *disk)
 {
-    (void)world;
     disk->durable = disk->visible;
     return true;
 }

@@ -36,11 +36,10 @@ static struct replica_status *leader;
 static Gabion__NodeStatsReply *first; /* of node 1 */
 
 struct errmsg __wrap_status_disks_read_reminder(const struct cluster_map *map);
-struct errmsg __wrap_status_disks_read_reminder(const struct cluster_map *map)
+struct errmsg __wrap_status_disks_read_reminder(const struct cluster_map *)
 {
     struct errmsg text;
 
-    (void)map;
     errmsg_set(&text, "%s", reminder);
     return text;
 }

@@ -37,24 +37,21 @@ int64_t __wrap_clock_mono_ms(void)
     return now_ms;
 }
 
-bool __wrap_fs_known_get(struct client *client,
+bool __wrap_fs_known_get(struct client *,
                          uint64_t ino,
                          struct fs_known *ret_known)
 {
-    (void)client;
     ret_known->is_open = ino == opened;
     return true;
 }
 
-bool __wrap_inflight_has_caller(struct inflight *table, uint32_t tid)
+bool __wrap_inflight_has_caller(struct inflight *, uint32_t tid)
 {
-    (void)table;
     return is_in_call && tid == WATCHER;
 }
 
-fuse_ino_t __wrap_ops_node(const struct client *client, uint64_t ino)
+fuse_ino_t __wrap_ops_node(const struct client *, uint64_t ino)
 {
-    (void)client;
     return ino;
 }
 

@@ -23,9 +23,8 @@ static enum caller_state state_of(uint32_t tid)
 static struct inflight *table;
 static atomic_int replies[UNIQUES_MAX]; /* by unique, also the handles */
 
-static void reply(void *context, uint64_t unique, int rc)
+static void reply(void *, uint64_t unique, int rc)
 {
-    (void)context;
     replies[unique] = rc;
 }
 

@@ -43,20 +43,17 @@ static _Atomic bool is_locked;     /* the inode of FILE_NODE */
 static _Atomic bool is_probing;
 static _Atomic uint64_t served[1u << 8]; /* by number: whether it has been */
 
-static void ignore(int signo)
+static void ignore(int)
 {
-    (void)signo;
 }
 
-static bool is_mapped(void *context, uint64_t node)
+static bool is_mapped(void *, uint64_t node)
 {
-    (void)context;
     return node == FILE_NODE || node == 0;
 }
 
-static void probe(void *context, uint64_t node)
+static void probe(void *, uint64_t node)
 {
-    (void)context;
     ck_assert_uint_eq(node, FILE_NODE);
     while (is_locked) {
         is_probing = true;
@@ -64,19 +61,14 @@ static void probe(void *context, uint64_t node)
     }
 }
 
-static bool has_name(void *context,
-                     uint64_t node,
-                     uint64_t parent,
-                     const char *name)
+static bool has_name(void *, uint64_t node, uint64_t parent, const char *name)
 {
-    (void)context;
     return node == FILE_NODE && parent == FUSE_ROOT_ID &&
            strcmp(name, "file") == 0;
 }
 
-static bool has_ended(void *context)
+static bool has_ended(void *)
 {
-    (void)context;
     return is_ended;
 }
 

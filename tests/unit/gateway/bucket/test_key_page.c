@@ -96,7 +96,7 @@ static int compare_entries(const void *a, const void *b)
                   ((const struct fs_list_entry *)b)->name);
 }
 
-int __wrap_fs_whole_list(struct client *client,
+int __wrap_fs_whole_list(struct client *,
                          const struct fs_list_query *query,
                          struct fs_listing *ret_listing)
 {
@@ -104,7 +104,6 @@ int __wrap_fs_whole_list(struct client *client,
     struct fs_list_entry *entries = malloc(n_nodes * sizeof *entries);
     size_t n = 0;
 
-    (void)client;
     ck_assert(query->limit > 0 && query->limit <= FS_LIST_LIMIT_MAX);
     *ret_listing = (struct fs_listing){ .entries = entries };
     for (uint64_t ino = ROOT + 1; ino < n_nodes; ino++) {
@@ -172,11 +171,10 @@ static uint64_t find(uint64_t parent, const char *name)
     return ROOT;
 }
 
-int __wrap_fs_whole_stat(struct client *client,
+int __wrap_fs_whole_stat(struct client *,
                          uint64_t ino,
                          struct fs_info *ret_info)
 {
-    (void)client;
     *ret_info = info_of(ino);
     return count_rpc();
 }

@@ -93,38 +93,33 @@ enum s3_error __wrap_payload_read_xml(struct s3_request *request,
 }
 
 WRAP(s3_reply_empty);
-enum s3_error __wrap_s3_reply_empty(struct s3_request *request, unsigned status)
+enum s3_error __wrap_s3_reply_empty(struct s3_request *, unsigned status)
 {
-    (void)request;
     ck_assert_uint_eq(status, 200);
     return S3_OK;
 }
 
 WRAP(webhook_client_new);
-int __wrap_webhook_client_new(const struct webhook *webhook,
-                              struct worker *worker,
+int __wrap_webhook_client_new(const struct webhook *,
+                              struct worker *,
                               struct webhook_client **ret_client)
 {
-    (void)webhook;
-    (void)worker;
     *ret_client = nullptr;
     return 0;
 }
 
 /* The gateway of the PUT has no notifier, so the progress stays as it is. */
 WRAP(notifier_find);
-const struct webhook *__wrap_notifier_find(const struct notifier *notifier,
+const struct webhook *__wrap_notifier_find(const struct notifier *,
                                            const char *name)
 {
-    (void)notifier;
     ck_assert_str_eq(name, hook.name);
     return &hook;
 }
 
 WRAP(notifier_wake);
-void __wrap_notifier_wake(struct notifier *notifier)
+void __wrap_notifier_wake(struct notifier *)
 {
-    (void)notifier;
 }
 
 /* Give rules to a new bucket in `path`, and return the webhook's progress. */

@@ -84,11 +84,10 @@ static void fail_slowly(struct http_request *http)
     s3_reply_error(&request, S3_INVALID_PART);
 }
 
-static void handle(void *context, struct http_request *request)
+static void handle(void *, struct http_request *request)
 {
     const char *path = request->path;
 
-    (void)context;
     connection_set_state(request->connection, CONNECTION_SIGNED);
     if (request->flaw != HTTP_FLAW_NONE) {
         http_respond(request, 400, "flaw", 4);

@@ -194,15 +194,13 @@ static int vacate(struct fs_name name, struct fs_condition condition)
 
 /* ----------------------------------------------------------------- reading */
 
-uint64_t fs_root(const struct client *client)
+uint64_t fs_root(const struct client *)
 {
-    (void)client;
     return ROOT;
 }
 
-int fs_whole_stat(struct client *client, uint64_t ino, struct fs_info *ret_info)
+int fs_whole_stat(struct client *, uint64_t ino, struct fs_info *ret_info)
 {
-    (void)client;
     *ret_info = (struct fs_info){ 0 };
     if (ino == 0 || info_of(ino)->n_links == 0) {
         return -ENOENT;
@@ -222,13 +220,12 @@ int fs_whole_lookup(struct client *client,
     return fs_whole_stat(client, found != nullptr ? found->ino : 0, ret_info);
 }
 
-int fs_whole_walk(struct client *client,
+int fs_whole_walk(struct client *,
                   uint64_t start,
                   const char *path,
                   size_t length,
                   uint64_t *ret_ino)
 {
-    (void)client;
     *ret_ino = start;
     for (size_t i = 0; i < length; i += strcspn(path + i, "/") + 1) {
         char text[NAME_MAX + 1];
@@ -253,14 +250,13 @@ static bool matches(const struct name *name, const struct fs_list_query *query)
             strncmp(name->text, query->prefix, strlen(query->prefix)) == 0);
 }
 
-int fs_whole_list(struct client *client,
+int fs_whole_list(struct client *,
                   const struct fs_list_query *query,
                   struct fs_listing *ret_listing)
 {
     size_t size = sizeof(struct fs_list_entry) + NAME_MAX + 1;
     char *texts;
 
-    (void)client;
     fake_whole.n_reads++;
     *ret_listing = (struct fs_listing){ .entries = malloc(query->limit * size),
                                         .is_end = true };
@@ -295,13 +291,12 @@ void fs_listing_clear(struct fs_listing *listing)
 
 int fs_reader_open(struct client *client,
                    struct fs_name name,
-                   struct fs_span expected,
+                   struct fs_span,
                    struct fs_reader **ret_reader)
 {
     struct fs_info info;
     int rc = fs_whole_lookup(client, name, &info);
 
-    (void)expected;
     if (rc == 0) {
         *ret_reader = malloc(sizeof(**ret_reader));
         assert(*ret_reader != nullptr);
@@ -336,11 +331,10 @@ int fs_reader_read(struct fs_reader *reader,
 
 /* ----------------------------------------------------------------- changes */
 
-int fs_draft_new(struct client *client,
+int fs_draft_new(struct client *,
                  uint64_t directory,
                  struct fs_draft **ret_draft)
 {
-    (void)client;
     if (info_of(directory)->n_links == 0) {
         return -ENOENT;
     }
@@ -351,15 +345,11 @@ int fs_draft_new(struct client *client,
 }
 
 /* The fake has one slot. */
-unsigned fs_whole_choose_slot(struct client *client,
-                              uint64_t parent,
-                              enum fs_spread spread,
-                              uint64_t turn)
+unsigned fs_whole_choose_slot(struct client *,
+                              uint64_t,
+                              enum fs_spread,
+                              uint64_t)
 {
-    (void)client;
-    (void)parent;
-    (void)spread;
-    (void)turn;
     return 0;
 }
 
@@ -428,14 +418,13 @@ static bool has_names(uint64_t directory)
     return false;
 }
 
-int fs_whole_remove(struct client *client,
+int fs_whole_remove(struct client *,
                     struct fs_name name,
                     struct fs_condition condition,
                     bool *ret_has_siblings)
 {
     int rc = begin_change(name.parent);
 
-    (void)client;
     if (rc == 0 && condition.kind == FS_IF_ANY && find(name) == nullptr) {
         return -ENOENT;
     }
@@ -446,14 +435,13 @@ int fs_whole_remove(struct client *client,
     return rc;
 }
 
-int fs_whole_remove_all(struct client *client,
+int fs_whole_remove_all(struct client *,
                         uint64_t parent,
                         const char *const *texts,
                         size_t n_texts)
 {
     int rc = begin_change(parent);
 
-    (void)client;
     for (size_t i = 0; rc == 0 && i < n_texts; i++) {
         rc = vacate((struct fs_name){ parent, texts[i] },
                     (struct fs_condition){ .kind = FS_IF_ANY });
@@ -461,14 +449,13 @@ int fs_whole_remove_all(struct client *client,
     return rc;
 }
 
-int fs_whole_link(struct client *client,
+int fs_whole_link(struct client *,
                   const struct fs_info *source,
                   struct fs_name name,
                   struct fs_condition condition)
 {
     int rc = fake_whole.refuses_links ? -EXDEV : begin_change(name.parent);
 
-    (void)client;
     if (rc == 0) {
         rc = info_of(source->ino)->n_links > 0 ? vacate(name, condition)
                                                : -ESTALE;
@@ -479,7 +466,7 @@ int fs_whole_link(struct client *client,
     return rc;
 }
 
-int fs_whole_mkdir(struct client *client,
+int fs_whole_mkdir(struct client *,
                    struct fs_name name,
                    const struct fs_properties *properties,
                    const struct fs_placement *placement,
@@ -487,7 +474,6 @@ int fs_whole_mkdir(struct client *client,
 {
     int rc = begin_change(name.parent);
 
-    (void)client;
     assert(ret_info == nullptr);
     if (rc != 0 || find(name) != nullptr) {
         return rc != 0 ? rc : -EEXIST;
@@ -497,14 +483,13 @@ int fs_whole_mkdir(struct client *client,
     return 0;
 }
 
-int fs_whole_rmdir(struct client *client,
+int fs_whole_rmdir(struct client *,
                    struct fs_name name,
                    const struct fs_info *expected)
 {
     int rc = begin_change(name.parent);
     struct name *found = find(name);
 
-    (void)client;
     if (rc != 0 || found == nullptr) {
         return rc != 0 ? rc : -ENOENT;
     }
@@ -521,14 +506,13 @@ int fs_whole_rmdir(struct client *client,
     return 0;
 }
 
-int fs_whole_annotate(struct client *client,
+int fs_whole_annotate(struct client *,
                       uint64_t ino,
                       const struct fs_annotate *change)
 {
     int rc = begin_change(ino);
     struct fs_info *info = info_of(ino);
 
-    (void)client;
     if (rc != 0 || !is_equal(info->annotation, change->expected)) {
         return rc != 0 ? rc : FS_CONDITION_FAILED;
     }
@@ -537,16 +521,12 @@ int fs_whole_annotate(struct client *client,
     return 0;
 }
 
-int fs_whole_lock(struct client *client,
-                  uint64_t directory,
-                  uint64_t slot,
-                  bool waits,
+int fs_whole_lock(struct client *,
+                  uint64_t,
+                  uint64_t,
+                  bool,
                   struct fs_mutex **ret_mutex)
 {
-    (void)waits;
-    (void)client;
-    (void)directory;
-    (void)slot;
     assert(!is_locked);
     is_locked = true;
     *ret_mutex = (struct fs_mutex *)&is_locked;
@@ -562,36 +542,29 @@ void fs_whole_unlock(struct fs_mutex *mutex)
 
 /* -------------------------------------------------------------- protection */
 
-int fs_whole_get_acl(struct client *client,
-                     const struct fs_info *info,
-                     enum fs_acl_kind kind,
+int fs_whole_get_acl(struct client *,
+                     const struct fs_info *,
+                     enum fs_acl_kind,
                      struct fs_acl *ret_acl)
 {
-    (void)client;
-    (void)info;
-    (void)kind;
     *ret_acl = (struct fs_acl){ 0 };
     return 0;
 }
 
-int fs_whole_admit_encryption(struct client *client, struct errmsg *msg)
+int fs_whole_admit_encryption(struct client *, struct errmsg *)
 {
-    (void)client;
-    (void)msg;
     return 0;
 }
 
-uint32_t fs_whole_encrypted_policy(struct client *client, uint32_t policy)
+uint32_t fs_whole_encrypted_policy(struct client *, uint32_t policy)
 {
-    (void)client;
     return policy_encrypt(policy != 0 ? policy : policy_pack(4, 2));
 }
 
-int fs_whole_set_policy(struct client *client, uint64_t ino, uint32_t policy)
+int fs_whole_set_policy(struct client *, uint64_t ino, uint32_t policy)
 {
     int rc = begin_change(ino);
 
-    (void)client;
     if (rc == 0) {
         info_of(ino)->policy = policy;
         info_of(ino)->attr_version++;
@@ -613,20 +586,18 @@ int fs_draft_set_policy(struct fs_draft *draft, uint32_t policy)
 /* --------------------------------------------------------------- retention */
 
 /* The fake has legal holds, but no time and so no periods. */
-int fs_agreed_time_cached(struct client *client, int64_t *ret_ns)
+int fs_agreed_time_cached(struct client *, int64_t *ret_ns)
 {
-    (void)client;
     *ret_ns = 0;
     return -EAGAIN;
 }
 
-int fs_whole_retain(struct client *client,
+int fs_whole_retain(struct client *,
                     const struct fs_info *file,
                     const struct fs_retain *change)
 {
     int rc = begin_change(file->ino);
 
-    (void)client;
     assert(!change->sets_period);
     if (rc == 0) {
         info_of(file->ino)->retention = change->retention;
@@ -635,23 +606,16 @@ int fs_whole_retain(struct client *client,
     return rc;
 }
 
-int fs_whole_has_rule(struct client *client,
-                      uint64_t directory,
-                      enum property property,
-                      bool *ret_has)
+int fs_whole_has_rule(struct client *, uint64_t, enum property, bool *ret_has)
 {
-    (void)client;
-    (void)directory;
-    (void)property;
     *ret_has = false;
     return 0;
 }
 
-int fs_whole_pin(struct client *client, uint64_t directory)
+int fs_whole_pin(struct client *, uint64_t directory)
 {
     int rc = begin_change(directory);
 
-    (void)client;
     if (rc == 0) {
         info_of(directory)->is_retained = true;
     }
@@ -663,18 +627,15 @@ uint64_t fs_draft_size(const struct fs_draft *draft)
     return draft->size;
 }
 
-bool fs_whole_has_quotas(struct client *client)
+bool fs_whole_has_quotas(struct client *)
 {
-    (void)client;
     return false;
 }
 
-int fs_whole_charge(struct client *client,
-                    const struct fs_growth *growth,
+int fs_whole_charge(struct client *,
+                    const struct fs_growth *,
                     struct quota_charge **ret_charge)
 {
-    (void)client;
-    (void)growth;
     *ret_charge = nullptr;
     return 0;
 }
@@ -704,8 +665,7 @@ int fs_whole_make_cold(struct client *client,
 }
 
 /* No change of an object depends on the map. */
-struct cluster_map *fs_whole_map(struct client *client)
+struct cluster_map *fs_whole_map(struct client *)
 {
-    (void)client;
     abort();
 }

@@ -61,11 +61,10 @@ static size_t n_directories(void)
     return fake_whole_count(S_IFDIR) - 1; /* without the bucket */
 }
 
-static enum s3_error edit_versioning(struct s3_request *unused,
+static enum s3_error edit_versioning(struct s3_request *,
                                      struct bucket *bucket,
                                      void *versioning)
 {
-    (void)unused;
     bucket->settings->versioning =
         *(Gabion__S3__Bucket__Versioning *)versioning;
     return S3_OK;

@@ -42,11 +42,10 @@ bool __wrap_clock_cond_wait(pthread_cond_t *cond,
     return now_ms < until_ms && pthread_cond_wait(cond, lock) == 0;
 }
 
-CURLcode __wrap_curl_easy_setopt(CURL *curl, CURLoption option, ...)
+CURLcode __wrap_curl_easy_setopt(CURL *, CURLoption option, ...)
 {
     va_list arguments;
 
-    (void)curl;
     va_start(arguments, option);
     if (option == CURLOPT_WRITEFUNCTION) {
         write_body = va_arg(arguments, write_cb *);
@@ -57,22 +56,20 @@ CURLcode __wrap_curl_easy_setopt(CURL *curl, CURLoption option, ...)
     return CURLE_OK;
 }
 
-CURLcode __wrap_curl_easy_perform(CURL *curl)
+CURLcode __wrap_curl_easy_perform(CURL *)
 {
     static const char text[] =
         "{\"issuer\": \"" URL "\", \"jwks_uri\": \"" URL "/keys\"}";
 
-    (void)curl;
     return published != nullptr && write_body(text, 1, strlen(text), body) > 0
                ? CURLE_OK
                : CURLE_COULDNT_CONNECT;
 }
 
-CURLcode __wrap_curl_easy_getinfo(CURL *curl, CURLINFO info, ...)
+CURLcode __wrap_curl_easy_getinfo(CURL *, CURLINFO info, ...)
 {
     va_list arguments;
 
-    (void)curl;
     (void)info;
     va_start(arguments, info);
     *va_arg(arguments, long *) = 200;
@@ -81,17 +78,14 @@ CURLcode __wrap_curl_easy_getinfo(CURL *curl, CURLINFO info, ...)
 }
 
 char *__wrap_web_token_compact_keys(struct arena *arena,
-                                    const char *text,
-                                    struct errmsg *msg)
+                                    const char *,
+                                    struct errmsg *)
 {
-    (void)text;
-    (void)msg;
     return arena_strdup(arena, published);
 }
 
-bool __wrap_web_token_verify(struct web_token *token, const char *key_set)
+bool __wrap_web_token_verify(struct web_token *, const char *key_set)
 {
-    (void)token;
     return strcmp(key_set, "old") == 0;
 }
 

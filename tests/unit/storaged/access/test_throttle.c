@@ -31,45 +31,35 @@ int64_t __wrap_clock_mono_ns(void)
 
 const ProtobufCMessage *__wrap_rpc_request_message(
     const struct rpc_request *request);
-const ProtobufCMessage *__wrap_rpc_request_message(
-    const struct rpc_request *request)
+const ProtobufCMessage *__wrap_rpc_request_message(const struct rpc_request *)
 {
     static const Gabion__PutBlockRequest put = GABION__PUT_BLOCK_REQUEST__INIT;
 
-    (void)request;
     return &put.base;
 }
 
 const struct rpc_method *__wrap_rpc_request_method(
     const struct rpc_request *request);
-const struct rpc_method *__wrap_rpc_request_method(
-    const struct rpc_request *request)
+const struct rpc_method *__wrap_rpc_request_method(const struct rpc_request *)
 {
-    (void)request;
     return &rpc_block_put_block;
 }
 
 size_t __wrap_rpc_request_payload_size(const struct rpc_request *request);
-size_t __wrap_rpc_request_payload_size(const struct rpc_request *request)
+size_t __wrap_rpc_request_payload_size(const struct rpc_request *)
 {
-    (void)request;
     return 1;
 }
 
 void __wrap_rpc_reject(struct rpc_request *request,
                        int error,
                        const char *text);
-void __wrap_rpc_reject(struct rpc_request *request, int error, const char *text)
+void __wrap_rpc_reject(struct rpc_request *, int, const char *)
 {
-    (void)request;
-    (void)error;
-    (void)text;
 }
 
-static void serve(struct rpc_request *request, void *context)
+static void serve(struct rpc_request *, void *)
 {
-    (void)request;
-    (void)context;
     is_served = true;
 }
 

@@ -212,9 +212,8 @@ START_TEST(a_deletion_is_synced_at_the_end_of_its_window)
 }
 END_TEST
 
-static void delete_without_erasing(struct block_store *opened, int fd)
+static void delete_without_erasing(struct block_store *opened, int)
 {
-    (void)fd;
     store = opened;
     (void)pthread_mutex_lock(&store->eraser.lock);
     fill();
@@ -305,14 +304,13 @@ START_TEST(a_rebuilt_index_does_not_count_a_torn_block_as_intact)
 END_TEST
 
 /* disk.read, which fails for a byte in the first block of each segment. */
-static ssize_t read_unclean(struct disk *disk,
+static ssize_t read_unclean(struct disk *,
                             int fd,
                             const struct iovec *iov,
                             int n_iov,
                             off_t offset,
                             int flags)
 {
-    (void)disk;
     return offset <= LENGTH / 2 && (size_t)offset + iov[0].iov_len > LENGTH / 2
                ? -EUCLEAN
                : fault.disk.read(&fault.disk, fd, iov, n_iov, offset, flags);

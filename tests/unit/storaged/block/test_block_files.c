@@ -88,9 +88,8 @@ START_TEST(a_clean_restart_continues_the_instance)
 }
 END_TEST
 
-static void put_one(struct block_store *store, int fd)
+static void put_one(struct block_store *store, int)
 {
-    (void)fd;
     put(store, 3);
 }
 

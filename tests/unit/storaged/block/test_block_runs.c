@@ -111,12 +111,11 @@ START_TEST(a_clean_restart_with_open_runs_loses_nothing)
 END_TEST
 
 /* The last puts are below records that are synced and indexed. */
-static void put_below_the_end(struct block_store *store, int fd)
+static void put_below_the_end(struct block_store *store, int)
 {
     struct object_id deleted = fixture_key(2, 0, 0).object;
     uint64_t n;
 
-    (void)fd;
     put_together(store, 4, 0, 6);
     ck_assert_int_eq(block_store_delete_objects(store, &deleted, 1, &n), 0);
     ck_assert_int_eq(block_store_sync(store), 0);
@@ -144,12 +143,11 @@ START_TEST(a_crash_loses_no_block_of_an_open_run)
 END_TEST
 
 /* The tombstone is in a later segment than the open runs. */
-static void delete_without_erasing(struct block_store *store, int fd)
+static void delete_without_erasing(struct block_store *store, int)
 {
     struct object_id deleted = fixture_key(2, 0, 0).object;
     uint64_t n;
 
-    (void)fd;
     worker_stop(&store->eraser.worker);
     put_together(store, 2, 0, 6);
     for (uint64_t serial = 3; store->set.last_number == 1; serial++) {
@@ -175,14 +173,13 @@ START_TEST(a_crash_revives_no_block_above_an_open_run)
 END_TEST
 
 /* Every third block is buffered, and the others are direct however slow. */
-static void put_both_ways(struct block_store *store, int fd)
+static void put_both_ways(struct block_store *store, int)
 {
     static uint8_t bytes[LARGE_LENGTH];
     uint32_t checksums[RECORD_UNITS_MAX];
     struct iovec iov[2] = { { bytes, 5 }, { bytes + 5, sizeof bytes - 5 } };
     const struct block_payload payload = { iov, 2, sizeof bytes, checksums, 0 };
 
-    (void)fd;
     for (uint32_t i = 0; i < 24; i++) {
         struct block_key key = fixture_key(1 + i % 2, i / 2, 0);
 

@@ -63,9 +63,8 @@ static void put(struct block_store *store, uint64_t serial)
     ck_assert_int_eq(fixture_put(store, &key, 0, LENGTH), 0);
 }
 
-static void put_one(struct block_store *store, int fd)
+static void put_one(struct block_store *store, int)
 {
-    (void)fd;
     put(store, 1);
 }
 

@@ -190,9 +190,8 @@ START_TEST(the_log_continues_after_a_bad_last_sector)
 END_TEST
 
 /* page_watch_cb */
-static void count_report(void *context, const char *why)
+static void count_report(void *context, const char *)
 {
-    (void)why;
     ++*(unsigned *)context;
 }
 

@@ -17,9 +17,8 @@ static int sync_errno;
 
 /* NOLINTBEGIN: the linker chooses these names */
 int __wrap_fdatasync(int fd);
-int __wrap_fdatasync(int fd)
+int __wrap_fdatasync(int)
 {
-    (void)fd;
     errno = sync_errno;
     return n_failing_syncs-- > 0 ? -1 : 0;
 }
@@ -70,10 +69,8 @@ END_TEST
 static sem_t entered;
 static sem_t released;
 
-static enum data_fault hang(void *context, struct errmsg *msg)
+static enum data_fault hang(void *, struct errmsg *)
 {
-    (void)context;
-    (void)msg;
     (void)sem_post(&entered);
     (void)sem_wait(&released);
     (void)sem_post(&released);

@@ -15,28 +15,24 @@ typeof(path_watch_find) __wrap_path_watch_find;
 typeof(path_watch_distance_us) __wrap_path_watch_distance_us;
 typeof(rpc_client_node) __wrap_rpc_client_node;
 
-struct rpc_peer *__wrap_path_watch_find(struct rpc_client *client,
+struct rpc_peer *__wrap_path_watch_find(struct rpc_client *,
                                         uint32_t node,
                                         bool *ret_is_sound)
 {
-    (void)client;
     *ret_is_sound = true;
     return (void *)&nodes[node - 1];
 }
 
-uint32_t __wrap_path_watch_distance_us(struct rpc_client *client, uint32_t node)
+uint32_t __wrap_path_watch_distance_us(struct rpc_client *, uint32_t node)
 {
-    (void)client;
     return node;
 }
 
-int __wrap_rpc_client_node(struct rpc_client *client,
+int __wrap_rpc_client_node(struct rpc_client *,
                            uint32_t node,
-                           const char *address,
+                           const char *,
                            struct rpc_peer **ret_peer)
 {
-    (void)client;
-    (void)address;
     *ret_peer = (void *)&nodes[node - 1];
     return 0;
 }

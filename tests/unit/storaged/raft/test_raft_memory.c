@@ -40,11 +40,8 @@ static void commit_all(void)
     }
 }
 
-static int get_memory(struct raft_group *group,
-                      uint64_t now_ms,
-                      void *ret_bytes)
+static int get_memory(struct raft_group *group, uint64_t, void *ret_bytes)
 {
-    (void)now_ms;
     *(uint64_t *)ret_bytes = raft_group_release(group, UINT64_MAX);
     return 0;
 }
@@ -124,11 +121,10 @@ static int trim(struct raft_group *group, uint64_t now_ms, void *index)
     return rc != 0 ? rc : raft_group_trim(group, now_ms, *(uint64_t *)index);
 }
 
-static bool can_trim(struct fake_world *in, uint32_t number, uint64_t unused)
+static bool can_trim(struct fake_world *in, uint32_t number, uint64_t)
 {
     uint64_t index = in->node[number].machine[1].trim_index;
 
-    (void)unused;
     return index >= N_ENTRIES &&
            raft_node_call(in->node[number].raft, 1, trim, &index) == 0;
 }

@@ -210,9 +210,8 @@ START_TEST(a_log_with_a_damaged_page_is_not_accepted)
 }
 END_TEST
 
-static struct cluster_map *get_map(void *context)
+static struct cluster_map *get_map(void *)
 {
-    (void)context;
     return cluster_map_ref(map);
 }
 

@@ -72,9 +72,8 @@ static void reply_as(struct rpc_request *request, enum behavior behavior)
     rpc_reply(request, &reply.base, nullptr, 0, 0);
 }
 
-static void serve_judge(struct rpc_request *request, void *context)
+static void serve_judge(struct rpc_request *request, void *)
 {
-    (void)context;
     (void)__atomic_add_fetch(&n_judged, 1, __ATOMIC_SEQ_CST);
     reply_as(request, AGREES);
 }
@@ -125,9 +124,8 @@ static void start_replicas(const enum behavior behaviors[REPLICAS])
     ck_assert_msg(cluster_map_load(path, &map, &msg) == 0, "%s", msg.text);
 }
 
-static struct cluster_map *newest_map(void *context)
+static struct cluster_map *newest_map(void *)
 {
-    (void)context;
     return cluster_map_ref(map);
 }
 
@@ -368,9 +366,8 @@ END_TEST
 
 /* ----------------------------------------------------------- damaged blocks */
 
-static void wake_inventory(void *context)
+static void wake_inventory(void *)
 {
-    (void)context;
     inventory_wake(inventory);
 }
 
@@ -443,9 +440,8 @@ END_TEST
 #define NODE_BLOCKS 100000u
 #define WINDOW_MS   ((int64_t)DELETION_WINDOW_FACTOR * ORPHAN_AFTER_S * 1000)
 
-static bool never(void *context)
+static bool never(void *)
 {
-    (void)context;
     return false;
 }
 

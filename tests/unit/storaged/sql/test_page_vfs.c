@@ -50,9 +50,8 @@ int __wrap_fd_sync_parent(const char *name)
     return directory_error != 0 ? directory_error : __real_fd_sync_parent(name);
 }
 
-static void count_report(void *context, const char *why)
+static void count_report(void *, const char *why)
 {
-    (void)context;
     ck_assert_str_ne(why, "");
     n_reports++;
 }

@@ -37,15 +37,8 @@ int real_write(int fd,
                size_t size,
                uint64_t offset) __asm__("__real_fd_pwrite_all");
 
-int fake_statx(int fd,
-               const char *name,
-               int flags,
-               unsigned mask,
-               struct statx *ret_status)
+int fake_statx(int, const char *, int, unsigned mask, struct statx *ret_status)
 {
-    (void)fd;
-    (void)name;
-    (void)flags;
     *ret_status = (struct statx){ .stx_mask = is_reported ? mask : 0,
                                   .stx_dio_mem_align = sector_size,
                                   .stx_dio_offset_align = sector_size };

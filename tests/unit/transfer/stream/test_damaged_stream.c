@@ -157,14 +157,12 @@ static size_t start_of(size_t file)
     return memory.ends[PLAN_FRAME + 2 * (file - 1)];
 }
 
-static int read_at(void *context,
+static int read_at(void *,
                    uint64_t offset,
                    void *data,
                    size_t size,
-                   struct errmsg *unused)
+                   struct errmsg *)
 {
-    (void)context;
-    (void)unused;
     memcpy(data, memory.bytes + offset, size);
     for (size_t i = 1; i <= N_FILES; i++) {
         n_payloads_read += offset + size == start_of(i + 1);
@@ -172,9 +170,8 @@ static int read_at(void *context,
     return 0;
 }
 
-static uint64_t find_part(void *context, uint64_t offset)
+static uint64_t find_part(void *, uint64_t offset)
 {
-    (void)context;
     for (size_t i = 1; i <= N_FILES; i++) {
         if (start_of(i) >= offset) {
             return start_of(i);

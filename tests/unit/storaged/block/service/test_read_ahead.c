@@ -23,9 +23,8 @@ static struct read_ahead *ahead;
 static sem_t completed;
 static bool is_cold; /* false on tmpfs, where nothing needs reading ahead */
 
-static void on_done(void *context, void *request, struct block_piece *piece)
+static void on_done(void *, void *request, struct block_piece *piece)
 {
-    (void)context;
     if (piece != nullptr) {
         *(struct block_piece *)request = *piece;
     }
@@ -129,14 +128,8 @@ END_TEST
 
 static off_t prefetched_size;
 
-static void count_prefetch(struct disk *unused,
-                           int fd,
-                           off_t offset,
-                           off_t size)
+static void count_prefetch(struct disk *, int, off_t, off_t size)
 {
-    (void)unused;
-    (void)fd;
-    (void)offset;
     prefetched_size += size;
 }
 

@@ -107,9 +107,8 @@ static bool one_in(uint32_t n)
 
 /* -------------------------------------------------------------- the shards */
 
-static uint32_t shard_of(void *context, uint64_t ino)
+static uint32_t shard_of(void *, uint64_t ino)
 {
-    (void)context;
     return ino_slot(ino) / SHARD_SLOTS;
 }
 
@@ -182,14 +181,12 @@ static void on_call(void *context,
         (struct call){ context, tag, meta_reply_copy(&request->base) };
 }
 
-static void on_answer(void *context,
-                      void *cookie,
+static void on_answer(void *,
+                      void *,
                       int rc,
                       Gabion__OpResult *const *results,
                       size_t n)
 {
-    (void)context;
-    (void)cookie;
     note((uint64_t)(rc == 0 ? results[n - 1]->error : rc));
 }
 
@@ -203,16 +200,12 @@ static int on_list(void *context, struct txn_records *ret_records)
     return 0;
 }
 
-static void on_read(void *context, const Gabion__Op *op, uint64_t ino)
+static void on_read(void *, const Gabion__Op *, uint64_t)
 {
-    (void)context;
-    (void)op;
-    (void)ino;
 }
 
-static void on_change(void *context, const Gabion__Op *op, uint64_t ino)
+static void on_change(void *, const Gabion__Op *op, uint64_t ino)
 {
-    (void)context;
     note(ino + op->sequence);
 }
 
@@ -300,9 +293,8 @@ static void open_shard(const char *directory, uint32_t number)
     txn_coordinator_lead(shard->coordinator, w.now_ms);
 }
 
-static bool never(void *context)
+static bool never(void *)
 {
-    (void)context;
     return false;
 }
 

@@ -158,9 +158,8 @@ START_TEST(after_a_rollback_everything_fails_until_reopening)
 }
 END_TEST
 
-static int refuse_commit(void *context)
+static int refuse_commit(void *)
 {
-    (void)context;
     return 1;
 }
 
@@ -177,9 +176,8 @@ END_TEST
 
 typeof(page_vfs_is_damaged) __wrap_page_vfs_is_damaged;
 
-bool __wrap_page_vfs_is_damaged(sqlite3 *handle)
+bool __wrap_page_vfs_is_damaged(sqlite3 *)
 {
-    (void)handle;
     return is_damaged;
 }
 

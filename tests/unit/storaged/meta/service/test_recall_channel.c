@@ -42,10 +42,8 @@ const ProtobufCMessage *__wrap_rpc_request_message(
     return &rpc->request.base;
 }
 
-const struct rpc_method *__wrap_rpc_request_method(
-    const struct rpc_request *rpc)
+const struct rpc_method *__wrap_rpc_request_method(const struct rpc_request *)
 {
-    (void)rpc;
     return &rpc_meta_renew_shares;
 }
 

@@ -25,15 +25,13 @@ static int64_t follow(void *state)
     return WORKER_NO_TIMER;
 }
 
-static int fail_init(void *state)
+static int fail_init(void *)
 {
-    (void)state;
     return -EINVAL;
 }
 
-static void count_close(void *state)
+static void count_close(void *)
 {
-    (void)state;
     n_closed++;
 }
 

@@ -17,19 +17,14 @@ static uint64_t sequences[4]; /* by session */
 typeof(shard_reader_take) __wrap_shard_reader_take;
 typeof(shard_reader_release) __wrap_shard_reader_release;
 
-int __wrap_shard_reader_take(struct shard *shard,
-                             struct meta_reader **ret_reader)
+int __wrap_shard_reader_take(struct shard *, struct meta_reader **ret_reader)
 {
-    (void)shard;
     *ret_reader = f.reader;
     return 0;
 }
 
-void __wrap_shard_reader_release(struct shard *shard,
-                                 struct meta_reader *reader)
+void __wrap_shard_reader_release(struct shard *, struct meta_reader *)
 {
-    (void)shard;
-    (void)reader;
 }
 /* NOLINTEND */
 

@@ -18,12 +18,11 @@
 static uint64_t status_tag; /* of the last status request to its own shard */
 static unsigned n_finishes;
 
-static void call(void *context,
+static void call(void *,
                  uint64_t tag,
                  uint32_t shard,
                  const Gabion__TxnRequest *request)
 {
-    (void)context;
     if (request->body_case == GABION__TXN_REQUEST__BODY_STATUS) {
         ck_assert_uint_eq(shard, OWN_SHARD);
         status_tag = tag;
@@ -36,13 +35,12 @@ static void call(void *context,
     n_finishes++;
 }
 
-static int list_committed_batch(void *context, struct txn_records *ret_records)
+static int list_committed_batch(void *, struct txn_records *ret_records)
 {
     struct txn_record *record = calloc(1, sizeof *record);
     uint32_t shards[] = { OWN_SHARD, OTHER_SHARD };
     Gabion__TxnBegin parts = GABION__TXN_BEGIN__INIT;
 
-    (void)context;
     ck_assert_ptr_nonnull(record);
     parts.n_shard = 2;
     parts.shard = shards;
@@ -77,40 +75,32 @@ END_TEST
 
 #define ROUND_TRIP_MS 1500
 
-static void ignore_call(void *context,
-                        uint64_t tag,
-                        uint32_t shard,
-                        const Gabion__TxnRequest *request)
+static void ignore_call(void *, uint64_t, uint32_t, const Gabion__TxnRequest *)
 {
-    (void)context, (void)tag, (void)shard, (void)request;
 }
 
-static void store_rc(void *context,
+static void store_rc(void *,
                      void *cookie,
                      int rc,
-                     Gabion__OpResult *const *results,
-                     size_t n)
+                     Gabion__OpResult *const *,
+                     size_t)
 {
-    (void)context, (void)results, (void)n;
     *(int *)cookie = rc;
 }
 
-static int list_nothing(void *context, struct txn_records *ret_records)
+static int list_nothing(void *, struct txn_records *ret_records)
 {
-    (void)context;
     *ret_records = (struct txn_records){ .n_txns = 0 };
     return 0;
 }
 
-static uint32_t shard_by_number(void *context, uint64_t ino)
+static uint32_t shard_by_number(void *, uint64_t ino)
 {
-    (void)context;
     return (uint32_t)ino;
 }
 
-static uint32_t long_round_trip_ms(void *context)
+static uint32_t long_round_trip_ms(void *)
 {
-    (void)context;
     return ROUND_TRIP_MS;
 }
 
