@@ -9,7 +9,7 @@
 
 #include "common/config/mountpoint_line.h"
 
-#define LINKS_MAX 40 /* in one path, as in Linux */
+constexpr int LINKS_MAX = 40; /* in one path, as in Linux */
 
 /* Append the components of `more` to `path`, in which the root is "". Returns
  * whether they fit. */

@@ -14,9 +14,9 @@
 #include "cli/node_files.h"
 #include "common/fd_io.h"
 
-#define NAME      "gabion-server"
-#define HOMES_MAX 4u
-#define WORDS_MAX 4u
+#define NAME "gabion-server"
+constexpr unsigned HOMES_MAX = 4;
+constexpr unsigned WORDS_MAX = 4;
 
 /* ------------------------------------------------------------------- homes */
 

@@ -14,8 +14,8 @@
 
 #include "common/memory/arena.h"
 
-#define LOCAL_SERVER_DISKS_MAX 256u
-#define LOCAL_SERVER_CURRENT   "current"
+constexpr unsigned LOCAL_SERVER_DISKS_MAX = 256;
+#define LOCAL_SERVER_CURRENT "current"
 
 /* Where a node's disk was last seen. The paths have no white space. */
 struct local_disk {

@@ -8,10 +8,10 @@
 #include "common/err.h"
 #include "common/tls/key_request.h"
 
-#define NODE_FILES_DIR       "/etc/gabion"
-#define NODE_FILES_DATA      "/var/lib/gabion"
-#define NODE_FILES_PATH_SIZE 4096u
-#define NODE_FILES_KEYS      "data.key"
+#define NODE_FILES_DIR  "/etc/gabion"
+#define NODE_FILES_DATA "/var/lib/gabion"
+constexpr unsigned NODE_FILES_PATH_SIZE = 4096;
+#define NODE_FILES_KEYS "data.key"
 
 /* `dir`/`name`; `path` has room for NODE_FILES_PATH_SIZE bytes.
  * Errors: -ENAMETOOLONG */

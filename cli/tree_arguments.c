@@ -11,8 +11,10 @@
 #include "common/command_line.h"
 #include "common/suggestion.h"
 
-#define N_COMMON  3u
-#define FIRST_KEY 256 /* of the long options; a short one has its letter */
+constexpr unsigned N_COMMON = 3;
+
+/* Of the long options; a short one has its letter. */
+constexpr int FIRST_KEY = 256;
 
 const struct tree_group version_group = { "version", .flags = TREE_LOCAL };
 

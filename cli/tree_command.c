@@ -11,7 +11,7 @@
 #include "common/clock.h"
 #include "common/suggestion.h"
 
-#define MAP_TIMEOUT_MS 4000
+constexpr int MAP_TIMEOUT_MS = 4000;
 
 const struct tree_command *tree_command_find(const struct tree_group *group,
                                              const char *word,

@@ -15,9 +15,9 @@
 #include "common/memory/arena.h"
 #include "common/rpc/rpc_client.h"
 
-#define TREE_OPERANDS_MAX 3u
-#define TREE_OPTIONS_MAX  16u
-#define TREE_ANY_NUMBER   SIZE_MAX
+constexpr unsigned TREE_OPERANDS_MAX = 3;
+constexpr unsigned TREE_OPTIONS_MAX = 16;
+constexpr size_t TREE_ANY_NUMBER = SIZE_MAX;
 
 enum tree_exit {
     TREE_EXIT_SUCCESS = 0,

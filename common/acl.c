@@ -5,9 +5,9 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#define ACL_VERSION     2u
-#define ACL_HEADER_SIZE 4u
-#define ACL_ENTRY_SIZE  8u
+constexpr unsigned ACL_VERSION = 2;
+constexpr unsigned ACL_HEADER_SIZE = 4;
+constexpr unsigned ACL_ENTRY_SIZE = 8;
 
 /* Tags, ascending in the order of the entries. */
 enum acl_tag {

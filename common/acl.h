@@ -37,8 +37,8 @@ void acl_chmod(uint8_t *value, size_t size, uint32_t mode);
  * the remaining permissions. The umask is not applied. */
 uint32_t acl_inherit(uint8_t *value, size_t size, uint32_t mode);
 
-#define ACL_NO_ID        UINT32_MAX
-#define ACL_READERS_SIZE 52u
+constexpr uint32_t ACL_NO_ID = UINT32_MAX;
+constexpr unsigned ACL_READERS_SIZE = 52;
 
 /* Make an access ACL in which the owner has its permissions of `mode`, and one
  * user and one group may read. One id may be ACL_NO_ID. Returns the size. */

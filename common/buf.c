@@ -5,7 +5,7 @@
 #include <stdckdint.h>
 #include <stdlib.h>
 
-#define ALIGNMENT 64u
+constexpr unsigned ALIGNMENT = 64;
 
 /* aligned_alloc(3) returns the slivers around each block to the heap, where
  * small allocations take them. The freed block is then too short for the next

@@ -4,7 +4,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define CHECKSUM_UNIT 4096u
+constexpr unsigned CHECKSUM_UNIT = 4096;
 
 /* The number of checksum units in `size` bytes; the last may be partial. */
 static inline size_t checksum_units(size_t size)

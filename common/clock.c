@@ -6,10 +6,10 @@
 
 #include "common/clock_pause.h"
 
-#define NS_PER_MS INT64_C(1000000)
+constexpr int64_t NS_PER_MS = 1000000;
 
 /* How often the thread of clock_skip_pauses() runs. */
-#define TICK_MS 250
+constexpr int TICK_MS = 250;
 
 /* The monotonic clock is CLOCK_MONOTONIC less `skipped_ns`, but never beyond
  * `limit_ns`, which each tick moves ahead. After a pause the clock thus stands

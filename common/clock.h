@@ -28,7 +28,7 @@ bool clock_cond_wait(pthread_cond_t *cond,
 bool clock_mutex_lock(pthread_mutex_t *lock, int64_t until_ms);
 
 /* A wall clock is wrong if it is further than this from the agreed time. */
-#define CLOCK_WRONG_MS 2000
+constexpr int CLOCK_WRONG_MS = 2000;
 
 /* Nanoseconds since the epoch, for timestamps. This is the wall clock or, while
  * that is known to be wrong, the last agreed time, carried forward. It must not

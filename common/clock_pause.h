@@ -12,7 +12,7 @@
 #include "common/err.h"
 
 /* This much of each pause still counts. */
-#define CLOCK_PAUSE_COUNTED_MS 750
+constexpr int CLOCK_PAUSE_COUNTED_MS = 750;
 
 /* Start a thread that detects pauses, for the lifetime of the process. Call it
  * once, after the last fork(2) without exec.

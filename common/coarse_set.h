@@ -9,10 +9,10 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define COARSE_SET_KEYS_MAX 512u
+constexpr unsigned COARSE_SET_KEYS_MAX = 512;
 
 /* The shift of a set that contains all numbers. */
-#define COARSE_SET_ALL 64u
+constexpr unsigned COARSE_SET_ALL = 64;
 
 /* A zeroed set is empty. Callers may read the members. */
 struct coarse_set {

@@ -12,7 +12,7 @@
 #include "common/err.h"
 
 /* What command_line_next() returns for an argument that is not an option. */
-#define COMMAND_LINE_OPERAND 1
+constexpr int COMMAND_LINE_OPERAND = 1;
 
 struct command_line {
     /* Borrowed from argv: the operand, or the value of the option, that

@@ -14,7 +14,7 @@
 struct setting_input; /* common/config/setting.h */
 struct setting_table;
 
-#define CONFIG_TABLES_MAX 4
+constexpr int CONFIG_TABLES_MAX = 4;
 
 /* A kind of file. */
 struct config_format {
@@ -62,7 +62,7 @@ MUST_CHECK int config_parse_percent(const char *text, uint32_t *ret_ppm);
 
 /* The longest duration that is accepted, about 146 years. Adding it to a clock
  * value does not overflow, even in nanoseconds. */
-#define CONFIG_DURATION_MS_MAX (INT64_MAX / 2000000)
+constexpr int64_t CONFIG_DURATION_MS_MAX = INT64_MAX / 2000000;
 
 /* Parse a time such as "500ms", "30sec", "10m", "2 hours", "1h 30min" or "2w"
  * to milliseconds, 0..CONFIG_DURATION_MS_MAX. A bare number is seconds, and "m"
@@ -88,7 +88,7 @@ MUST_CHECK int config_parse_uint(const char *text,
 MUST_CHECK int config_parse_bool(const char *text, bool *ret_value);
 
 /* The port of a node whose address has none. */
-#define CONFIG_NODE_PORT 7700
+constexpr int CONFIG_NODE_PORT = 7700;
 
 /* Parse the address of a node, "HOST[:PORT]", to the form of
  * common/rpc_address.h. The caller frees it.

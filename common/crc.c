@@ -65,7 +65,8 @@ uint64_t crc_concatenate(enum crc_kind kind,
 
 /* ------------------------------------------------------------- CRC-64/NVME */
 
-#define FOLD_SIZE 64u /* bytes in one step of divide_by_folding() */
+/* Bytes in one step of divide_by_folding(). */
+constexpr unsigned FOLD_SIZE = 64;
 
 /* tables[i][b] is the remainder of the byte b followed by i zero bytes. */
 static uint64_t tables[8][256];

@@ -7,7 +7,7 @@
 
 /* Its value is the members of struct disk_outages, little-endian. */
 #define ATTRIBUTE "user.gabion.outages"
-#define QUIET_S   (UINT64_C(30) * 24 * 3600)
+constexpr uint64_t QUIET_S = UINT64_C(30) * 24 * 3600;
 
 static uint64_t now_s(void)
 {

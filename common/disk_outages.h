@@ -7,7 +7,7 @@
 #include <stdint.h>
 
 /* So many recent outages are worth a warning. */
-#define DISK_OUTAGES_TO_WARN 3u
+constexpr unsigned DISK_OUTAGES_TO_WARN = 3;
 
 struct disk_outages {
     uint64_t n;      /* since the disk last had none for 30 days */

@@ -28,16 +28,25 @@
 
 /* Conditions that have no errno of their own. The values are part of the
  * protocol, so the schemas name those. */
-#define ERR_NEEDS_SHARD    EREMOTE /* a client's cache or lease is not enough */
-#define ERR_CROSS_SHARD    EREMOTE /* the op needs a transaction */
-#define ERR_REDIRECTED     EREMOTE /* an S3 server has named another endpoint */
-#define ERR_SLOT_MOVED     EBADSLT /* no effect; route again with a newer map */
-#define ERR_MUST_COPY      ETIME   /* the extents cannot be shared any more */
-#define ERR_NOT_YET_VALID  ETIME   /* a certificate is ahead of this clock */
-#define ERR_NO_AGREED_TIME ETIME   /* the nodes agree on no time */
-#define ERR_DORMANT        ENOLINK /* the session must be woken first */
-#define ERR_DUPLICATE      EALREADY /* a journal's marks cover the change */
-#define ERR_TOO_WIDE       ECHRNG   /* the nodes suffice for a narrower code */
+/* A client's cache or lease is not enough. */
+constexpr int ERR_NEEDS_SHARD = EREMOTE;
+constexpr int ERR_CROSS_SHARD = EREMOTE; /* the op needs a transaction */
+
+/* An S3 server has named another endpoint. */
+constexpr int ERR_REDIRECTED = EREMOTE;
+
+/* No effect; route again with a newer map. */
+constexpr int ERR_SLOT_MOVED = EBADSLT;
+
+constexpr int ERR_MUST_COPY = ETIME; /* the extents cannot be shared any more */
+
+/* A certificate is ahead of this clock. */
+constexpr int ERR_NOT_YET_VALID = ETIME;
+
+constexpr int ERR_NO_AGREED_TIME = ETIME; /* the nodes agree on no time */
+constexpr int ERR_DORMANT = ENOLINK;      /* the session must be woken first */
+constexpr int ERR_DUPLICATE = EALREADY; /* a journal's marks cover the change */
+constexpr int ERR_TOO_WIDE = ECHRNG; /* the nodes suffice for a narrower code */
 
 #define MUST_CHECK __attribute__((warn_unused_result))
 #define PRINTF_LIKE(format_index, first_index) \

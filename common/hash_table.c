@@ -5,7 +5,7 @@
 #include <string.h>
 
 /* The size of the first bucket array; a power of two. */
-#define BUCKETS_MIN 16u
+constexpr unsigned BUCKETS_MIN = 16;
 
 uint64_t hash_buffer(uint64_t seed, const void *bytes, size_t size)
 {

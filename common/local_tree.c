@@ -11,7 +11,7 @@
 
 #include "common/array.h"
 
-#define DIRECTORY_FLAGS (O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
+constexpr int DIRECTORY_FLAGS = O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC;
 
 struct local_flags {
     char *path; /* owned */

@@ -6,8 +6,8 @@
 
 #include "common/mix64.h"
 
-#define NS_PER_S  1e9
-#define ERRNO_MAX 4095
+constexpr double NS_PER_S = 1e9;
+constexpr int ERRNO_MAX = 4095;
 
 /* Bucket bounds, from a cache hit to a timeout. */
 static const struct {

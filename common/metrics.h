@@ -19,11 +19,11 @@
 /* ----------------------------------------------------------------- counting */
 
 /* The number of latency bucket bounds. One more bucket holds slower calls. */
-#define METRIC_BOUNDS 14u
+constexpr unsigned METRIC_BOUNDS = 14;
 
 /* The number of error counters. The last one counts all further errors and
  * values that are not errnos. */
-#define METRIC_ERRORS 12u
+constexpr unsigned METRIC_ERRORS = 12;
 
 /* Statistics of one kind of call. Zero-initialise it. Thread-safe. */
 struct metric_calls {
@@ -41,7 +41,7 @@ void metric_calls_add(struct metric_calls *calls,
                       int64_t duration_ns);
 
 /* Maximum number of names in a table. */
-#define METRIC_TABLE_SIZE 128u
+constexpr unsigned METRIC_TABLE_SIZE = 128;
 
 /* Call statistics, keyed by name. */
 struct metric_table;

@@ -11,7 +11,7 @@
 #include "common/rpc_address.h"
 
 /* The size limit of a request, including its headers. */
-#define REQUEST_SIZE_MAX 16384u
+constexpr unsigned REQUEST_SIZE_MAX = 16384;
 
 #define PAGE_PATH "/metrics"
 #define PAGE_TYPE "text/plain; version=0.0.4; charset=utf-8"

@@ -10,10 +10,10 @@
 struct metrics_http;
 
 /* Maximum concurrent connections; further ones wait until one closes. */
-#define METRICS_HTTP_CLIENTS_MAX 8u
+constexpr unsigned METRICS_HTTP_CLIENTS_MAX = 8;
 
 /* A connection that is idle for this long is closed. */
-#define METRICS_HTTP_IDLE_S 10u
+constexpr unsigned METRICS_HTTP_IDLE_S = 10;
 
 struct metrics_http_config {
     const char *address; /* borrowed by metrics_http_start(): "host:port", port

@@ -3,17 +3,17 @@
 
 #include <stdint.h>
 
-#define OBJECT_ID_SIZE  16u
-#define OBJECT_SIZE_MAX (64u << 20)
+constexpr unsigned OBJECT_ID_SIZE = 16;
+constexpr unsigned OBJECT_SIZE_MAX = 64u << 20;
 
 /* Bits of the serial that hold the shard number. SQLite's integers are signed,
  * so the highest bit of a serial stays 0. */
-#define OBJECT_SHARD_BITS  8u
-#define OBJECT_SHARD_SHIFT (64u - OBJECT_SHARD_BITS)
+constexpr unsigned OBJECT_SHARD_BITS = 8;
+constexpr unsigned OBJECT_SHARD_SHIFT = 64u - OBJECT_SHARD_BITS;
 
 /* The session half of the ids of objects that a shard creates. No mount has
  * this session number. */
-#define OBJECT_SESSION_SHARD ((uint64_t)INT64_MAX)
+constexpr uint64_t OBJECT_SESSION_SHARD = (uint64_t)INT64_MAX;
 
 /* A 128-bit object id, never reused: the unique number of the session that
  * created the object, and a serial number within that session. The top
@@ -30,16 +30,16 @@ struct object_id {
  * the realm in its session half, above the session number. A node that holds a
  * block can therefore decide which clients may read it. A session uses one
  * counter for all realms. */
-#define OBJECT_REALM_SHIFT 48u
-#define OBJECT_REALMS_MAX  4096u
+constexpr unsigned OBJECT_REALM_SHIFT = 48;
+constexpr unsigned OBJECT_REALMS_MAX = 4096;
 
 /* Upper bound of session numbers, exclusive. */
-#define OBJECT_SESSION_MAX ((UINT64_C(1) << OBJECT_REALM_SHIFT) - 1)
+constexpr uint64_t OBJECT_SESSION_MAX = (UINT64_C(1) << OBJECT_REALM_SHIFT) - 1;
 
 /* An encrypted object has key_version_in_id() above the realm. A
  * field with all bits set, as in OBJECT_SESSION_SHARD, means no key. */
-#define OBJECT_KEY_SHIFT 60u
-#define OBJECT_KEYS_MAX  6u
+constexpr unsigned OBJECT_KEY_SHIFT = 60;
+constexpr unsigned OBJECT_KEYS_MAX = 6;
 
 /* The id of an object that belongs on one class of disks is *marked*, and has
  * the class in the lowest bits of its serial. A node can thus place a block
@@ -49,9 +49,9 @@ struct object_id {
  * adds OBJECT_REALM_LAST + 1 to the realm. The two realms for which that
  * overflows have all bits of the key field set, and their key in the realm
  * field. */
-#define OBJECT_CLASSES    4u
-#define OBJECT_REALM_LAST 2048u
-#define OBJECT_KEY_NONE   (OBJECT_KEYS_MAX + 1)
+constexpr unsigned OBJECT_CLASSES = 4;
+constexpr unsigned OBJECT_REALM_LAST = 2048;
+constexpr unsigned OBJECT_KEY_NONE = OBJECT_KEYS_MAX + 1;
 
 /* object_id_is_marked() in SQL. The index object_class has this condition. */
 #define OBJECT_IS_MARKED_SQL \

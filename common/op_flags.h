@@ -2,18 +2,18 @@
 #pragma once
 
 /* SetAttr.valid */
-#define SET_ATTR_MODE   1u
-#define SET_ATTR_UID    2u
-#define SET_ATTR_GID    4u
-#define SET_ATTR_SIZE   8u
-#define SET_ATTR_ATIME  16u
-#define SET_ATTR_MTIME  32u
-#define SET_ATTR_POLICY 64u
-#define SET_ATTR_ALL    127u
+constexpr unsigned SET_ATTR_MODE = 1;
+constexpr unsigned SET_ATTR_UID = 2;
+constexpr unsigned SET_ATTR_GID = 4;
+constexpr unsigned SET_ATTR_SIZE = 8;
+constexpr unsigned SET_ATTR_ATIME = 16;
+constexpr unsigned SET_ATTR_MTIME = 32;
+constexpr unsigned SET_ATTR_POLICY = 64;
+constexpr unsigned SET_ATTR_ALL = 127;
 
 /* Rename.flags */
-#define RENAME_FLAG_NOREPLACE 1u
-#define RENAME_FLAG_EXCHANGE  2u
+constexpr unsigned RENAME_FLAG_NOREPLACE = 1;
+constexpr unsigned RENAME_FLAG_EXCHANGE = 2;
 
 /* Allocate.how */
 enum allocate_how {

@@ -8,7 +8,7 @@
 #include "common/err.h"
 
 /* Buffer size for any target, including the NUL. */
-#define RPC_TARGET_SIZE_MAX 320
+constexpr int RPC_TARGET_SIZE_MAX = 320;
 
 /* Convert a server's address to a gRPC target. `address` is "unix:/path" or
  * "host:port", where the host is a name, an IPv4 address or an IPv6 address in

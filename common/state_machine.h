@@ -11,7 +11,7 @@
 
 #include "common/log.h"
 
-#define STATES_MAX 32u
+constexpr unsigned STATES_MAX = 32;
 
 /* A set with one state. Sets are joined with `|`. */
 #define STATE_BIT(state) (UINT32_C(1) << (state))

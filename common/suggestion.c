@@ -5,14 +5,15 @@
 #include <string.h>
 #include <sys/param.h>
 
-#define WORD_SIZE 48u /* longer words are compared by their start */
+/* Longer words are compared by their start. */
+constexpr unsigned WORD_SIZE = 48;
 
 /* A shorter word is a part of too many others. */
-#define PART_LENGTH_MIN 3u
+constexpr unsigned PART_LENGTH_MIN = 3;
 
 /* One edit costs 2, so that a part ranks between one edit and two. */
-#define EDIT_COST 2u
-#define PART_COST 3u
+constexpr unsigned EDIT_COST = 2;
+constexpr unsigned PART_COST = 3;
 
 struct word {
     char letters[WORD_SIZE];

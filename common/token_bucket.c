@@ -2,8 +2,8 @@
 
 #include <sys/param.h>
 
-#define BURST_NS    INT64_C(1000000000)
-#define COST_NS_MAX (4 * BURST_NS)
+constexpr int64_t BURST_NS = 1000000000;
+constexpr int64_t COST_NS_MAX = 4 * BURST_NS;
 
 int64_t token_bucket_wait_ns(const struct token_bucket *token_bucket,
                              const struct token_count *cost,

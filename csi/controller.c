@@ -13,7 +13,7 @@
 #include "csi/store/parameters.h"
 #include "csi/store/remover.h"
 
-#define DEFAULT_SIZE (INT64_C(1) << 30)
+constexpr int64_t DEFAULT_SIZE = INT64_C(1) << 30;
 
 /* The specification's ControllerServiceCapability.RPC.Type. */
 enum {

@@ -5,11 +5,11 @@
 
 #include "csi/services.h"
 
-#define CAPABILITIES_MAX 8
+constexpr int CAPABILITIES_MAX = 8;
 
 /* Of the specification's PluginCapability. */
-#define CONTROLLER_SERVICE 1
-#define ONLINE_EXPANSION   1
+constexpr int CONTROLLER_SERVICE = 1;
+constexpr int ONLINE_EXPANSION = 1;
 
 static Csi__Kind *new_kind(struct call *call, int type)
 {

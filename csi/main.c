@@ -15,9 +15,9 @@
 #include "csi/server.h"
 #include "csi/store/remover.h"
 
-#define EXIT_USAGE      3
-#define NAME_LENGTH_MAX 63
-#define NODE_LENGTH_MAX 256
+constexpr int EXIT_USAGE = 3;
+constexpr int NAME_LENGTH_MAX = 63;
+constexpr int NODE_LENGTH_MAX = 256;
 
 /* clang-format off */
 static const char help[] =

@@ -27,10 +27,10 @@
 #include "csi/store/claim.h"
 
 /* Of <sys/mount.h>, which conflicts with <linux/mount.h> in glibc 2.36. */
-#define DETACH_WITHOUT_FOLLOWING (2 | 8)
+constexpr int DETACH_WITHOUT_FOLLOWING = 2 | 8;
 
 /* The free inodes that statfs(2) reports where no quota limits them. */
-#define UNLIMITED_FILES (UINT64_C(1) << 40)
+constexpr uint64_t UNLIMITED_FILES = UINT64_C(1) << 40;
 
 /* The specification's NodeServiceCapability.RPC.Type. */
 enum {

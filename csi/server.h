@@ -4,10 +4,12 @@
 #include "csi/call/call.h"
 
 /* Values of `services`. */
-#define SERVICE_IDENTITY     1u
-#define SERVICE_CONTROLLER   2u
-#define SERVICE_NODE         4u
-#define SERVICE_REGISTRATION 8u
+enum : unsigned {
+    SERVICE_IDENTITY = 1,
+    SERVICE_CONTROLLER = 2,
+    SERVICE_NODE = 4,
+    SERVICE_REGISTRATION = 8,
+};
 
 /* Listen on the socket `path`, which replaces an existing one. `driver` is
  * borrowed. Call this from one thread, and for each service once.

@@ -30,12 +30,14 @@
 #include "fusefs/system/bdi.h"
 
 /* Exit codes of mount(8). */
-#define EXIT_USAGE  1
-#define EXIT_SYSTEM 2
-#define EXIT_UMOUNT 32
+enum : int {
+    EXIT_USAGE = 1,
+    EXIT_SYSTEM = 2,
+    EXIT_UMOUNT = 32,
+};
 
 /* How long a gate that has been stopped delays the command. */
-#define GATE_MS 10000
+constexpr int GATE_MS = 10000;
 
 /* The arguments: DIR [-flnrv] [-N NAMESPACE] [-t TYPE]. */
 struct arguments {

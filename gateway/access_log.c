@@ -14,9 +14,9 @@
 #include "gateway/protocol/encoding.h"
 #include "gateway/protocol/unimplemented.h"
 
-#define FAILURE_LOG_PERIOD_MS   60000
-#define REFUSAL_LOG_PERIOD_MS   100
-#define ANONYMOUS_LOG_PERIOD_MS 1000
+constexpr int FAILURE_LOG_PERIOD_MS = 60000;
+constexpr int REFUSAL_LOG_PERIOD_MS = 100;
+constexpr int ANONYMOUS_LOG_PERIOD_MS = 1000;
 
 /* Returns a descriptor or a negative errno. */
 static int open_file(const char *path, struct errmsg *msg)

@@ -17,7 +17,7 @@
 #include "gateway/sts/issuers.h"
 
 /* Whole files are stored when they are published, whatever this is. */
-#define WRITEBACK_MS 5000
+constexpr int WRITEBACK_MS = 5000;
 
 /* Nodes hide the users and their secret from an ordinary client. */
 static int check_identity(const char *path, struct errmsg *msg)

@@ -25,9 +25,9 @@ enum {
     EXIT_START = 2,
 };
 
-#define CONNECT_RETRY_MS 500
-#define PROBE_PERIOD_MS  (SERVICE_HEALTH_MS / 5)
-#define DRAIN_POLL_MS    20
+constexpr int CONNECT_RETRY_MS = 500;
+constexpr int PROBE_PERIOD_MS = SERVICE_HEALTH_MS / 5;
+constexpr int DRAIN_POLL_MS = 20;
 
 /* Atomic. Makes the calls to the cluster of all threads fail. */
 static bool is_aborting;

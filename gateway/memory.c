@@ -8,19 +8,19 @@
 #include "gateway/http/server.h"
 #include "gateway/protocol/xml_reader.h"
 
-#define FIXED_SIZE (UINT64_C(64) << 20)
+constexpr uint64_t FIXED_SIZE = UINT64_C(64) << 20;
 
 /* The smallest cache that the client library accepts. */
-#define FILE_DATA_SIZE_MIN (UINT64_C(32) << 20)
+constexpr uint64_t FILE_DATA_SIZE_MIN = UINT64_C(32) << 20;
 
 /* A page of 1,000 entries: the shard's reply, the entries and the XML. */
-#define LISTING_SIZE (UINT64_C(3) << 20)
+constexpr uint64_t LISTING_SIZE = UINT64_C(3) << 20;
 
 /* Bytes of memory for each byte of an XML body: the body, the parser's copy,
  * the tree and the response. A connection's own share covers a small body. */
-#define XML_SIZE_FACTOR 8u
+constexpr unsigned XML_SIZE_FACTOR = 8;
 
-#define TRIM_PERIOD_MS 100
+constexpr int TRIM_PERIOD_MS = 100;
 
 struct reservation {
     uint64_t size;

@@ -22,8 +22,8 @@
 #include "gateway/protocol/request.h"
 #include "gateway/quota.h"
 
-#define MEMORY_MIN (UINT64_C(128) << 20)
-#define MEMORY_MAX (UINT64_C(64) << 30)
+constexpr uint64_t MEMORY_MIN = UINT64_C(128) << 20;
+constexpr uint64_t MEMORY_MAX = UINT64_C(64) << 30;
 
 struct memory_shares {
     uint64_t file_data_size;

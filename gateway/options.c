@@ -16,9 +16,9 @@
 #include "gateway/memory.h"
 #include "gateway/protocol/network.h"
 
-#define DEFAULT_PORT 9000
+constexpr int DEFAULT_PORT = 9000;
 
-#define LIST_ITEMS_MAX 100u
+constexpr unsigned LIST_ITEMS_MAX = 100;
 
 #define NAME_CHARS \
     "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-._"
@@ -244,7 +244,7 @@ static const struct setting rows[] = {
 };
 /* clang-format on */
 
-#define N_KEYS (sizeof rows / sizeof *rows)
+constexpr size_t N_KEYS = sizeof rows / sizeof *rows;
 
 static const struct setting_table settings =
     SETTING_TABLE("s3", SETTING_STYLE_OPTION, rows);
@@ -255,8 +255,8 @@ static_assert(offsetof(struct gateway_options, webhooks) == 0,
 /* ------------------------------------------------------------- command line */
 
 /* What command_line_next() returns for --config, and for the first key. */
-#define OPTION_CONFIG    256
-#define OPTION_FIRST_KEY 257
+constexpr int OPTION_CONFIG = 256;
+constexpr int OPTION_FIRST_KEY = 257;
 
 /* The last value of each option, borrowed from argv, or NULL. */
 struct arguments {

@@ -7,10 +7,10 @@
 #include "gateway/auth/users.h"
 #include "gateway/http/connection.h"
 
-#define ANONYMOUS UINT64_C(0)
+constexpr uint64_t ANONYMOUS = 0;
 
 /* How often a waiting request checks for stalled ones. */
-#define CHECK_PERIOD_MS 100
+constexpr int CHECK_PERIOD_MS = 100;
 
 /* In the arena of its request. */
 struct claim {

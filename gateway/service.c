@@ -26,10 +26,10 @@
 
 #define DEFAULT_REGION "us-east-1"
 
-#define FAILURE_LOG_PERIOD_MS 1000
+constexpr int FAILURE_LOG_PERIOD_MS = 1000;
 
 /* See gateway/http/connection.h. */
-#define PATIENCE_MS 1000
+constexpr int PATIENCE_MS = 1000;
 
 struct service {
     const struct gateway_options *options; /* borrowed */

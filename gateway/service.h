@@ -14,7 +14,7 @@
 #define SERVICE_HEALTH_PATH "/-/health"
 
 /* The service is healthy for this long after service_confirm_health(). */
-#define SERVICE_HEALTH_MS 10000
+constexpr int SERVICE_HEALTH_MS = 10000;
 
 struct service;
 

@@ -8,9 +8,9 @@ homes='^(common/feature\.h|cluster/meta/op_table\.h|storaged/convert/|storaged/m
 n_max=100
 
 declare -A levels
-while read -r _ name value _; do
-    if [[ $value == *u ]]; then levels[$name]=${value%u}; else levels[$name]=${levels[$value]}; fi
-done < <(grep '^#define FEATURE_LEVEL_' common/feature.h)
+while read -r name _ value; do
+    if [[ $value == [0-9]* ]]; then levels[$name]=$value; else levels[$name]=${levels[$value]}; fi
+done < <(grep -zoP 'FEATURE_LEVEL_\w+ =\s+\w+' common/feature.h | tr '\n\0' ' \n')
 floor=${levels[FEATURE_LEVEL_FLOOR]}
 
 # names_below LEVEL: a pattern for the constants

@@ -17,9 +17,9 @@
 #include "storaged/daemon_options.h"
 #include "storaged/offline.h"
 
-#define MAP_TIMEOUT_MS 10000
-#define KEEP_DEFAULT   "7d"
-#define KEEP_OPTION    "--keep="
+constexpr int MAP_TIMEOUT_MS = 10000;
+#define KEEP_DEFAULT "7d"
+#define KEEP_OPTION  "--keep="
 
 /* Exit statuses, as listed in --help. */
 enum {

@@ -8,13 +8,13 @@
 #include "common/clock.h"
 #include "common/metrics.h"
 
-#define QUERY_MS 2000
+constexpr int QUERY_MS = 2000;
 
 /* Scrapes are not authenticated, so this limits the load that they cause. */
-#define VALID_MS 2000
+constexpr int VALID_MS = 2000;
 
 /* The list of snapshots may be long, and a hold matters only after a day. */
-#define SNAPSHOTS_VALID_MS (INT64_C(3600) * 1000)
+constexpr int64_t SNAPSHOTS_VALID_MS = INT64_C(3600) * 1000;
 
 void cluster_metrics_update(struct cluster_metrics *metrics,
                             const struct cluster_status *status)

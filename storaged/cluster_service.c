@@ -18,11 +18,11 @@
 #include "storaged/access/access.h"
 #include "storaged/access/old_programs.h"
 
-#define WAIT_MS_MAX 60000u /* upper limit of a long poll */
+constexpr unsigned WAIT_MS_MAX = 60000; /* upper limit of a long poll */
 
 /* A caller whose map is not among so many that this node has served gets the
  * whole map. */
-#define N_BASES 4u
+constexpr unsigned N_BASES = 4;
 
 /* A map that callers may have, and the last delta that was made from it. */
 struct base {

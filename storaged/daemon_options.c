@@ -11,7 +11,7 @@
 #include "storaged/memory_budget.h"
 #include "storaged/node.h"
 
-#define METRICS_PORT_STEP 10000
+constexpr int METRICS_PORT_STEP = 10000;
 
 /* ------------------------------------------------------------ command line */
 

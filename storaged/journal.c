@@ -15,8 +15,9 @@
 
 #define SOCKET_PATH "/run/systemd/journal/socket"
 #define KEY_LETTERS "abcdefghijklmnopqrstuvwxyz0123456789_"
-#define FIELDS_MAX \
-    (4 + JOURNAL_PAIRS_MAX) /* including the four standard fields */
+
+/* Including the four standard fields. */
+constexpr unsigned FIELDS_MAX = 4 + JOURNAL_PAIRS_MAX;
 
 struct entry {
     struct iovec fields[FIELDS_MAX]; /* owned: NAME=value */

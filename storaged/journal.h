@@ -13,7 +13,7 @@
 
 /* Maximum key=value pairs that become fields. Further pairs appear only in the
  * MESSAGE. */
-#define JOURNAL_PAIRS_MAX 24u
+constexpr unsigned JOURNAL_PAIRS_MAX = 24;
 
 /* A log_sender (common/log.h).
  * Errors: -ENOENT, -EACCES journald's socket is not accessible; -ENOMEM; those

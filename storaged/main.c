@@ -50,9 +50,9 @@ enum {
 };
 
 /* How often the main thread checks the monitor, a failed disk and a clock. */
-#define MONITOR_POLL_MS 250
-#define DISK_RETRY_MS   1000
-#define CLOCK_RETRY_MS  1000
+constexpr int MONITOR_POLL_MS = 250;
+constexpr int DISK_RETRY_MS = 1000;
+constexpr int CLOCK_RETRY_MS = 1000;
 
 /* This run of the daemon. */
 struct process {

@@ -8,9 +8,9 @@
 #include "storaged/meta/session/lease_quota.h"
 #include "storaged/sql/page_cache.h"
 
-#define PERIOD_MS         100
-#define RELAXED_PERIOD_MS 1000 /* below a third of the total */
-#define WARNING_PERIOD_MS 600000
+constexpr int PERIOD_MS = 100;
+constexpr int RELAXED_PERIOD_MS = 1000; /* below a third of the total */
+constexpr int WARNING_PERIOD_MS = 600000;
 
 /* The resident size to aim for. The remainder covers the growth in a period. */
 static uint64_t target_of(uint64_t total)

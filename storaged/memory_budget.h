@@ -22,8 +22,8 @@
 #include "common/log.h"
 #include "common/thread/worker.h"
 
-#define MEMORY_BUDGET_MIN (UINT64_C(128) << 20)
-#define MEMORY_BUDGET_MAX (UINT64_C(1) << 40)
+constexpr uint64_t MEMORY_BUDGET_MIN = UINT64_C(128) << 20;
+constexpr uint64_t MEMORY_BUDGET_MAX = UINT64_C(1) << 40;
 
 /* All fields are private. */
 struct memory_budget {

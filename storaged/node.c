@@ -44,7 +44,7 @@
 #include "storaged/state/map_tracker.h"
 #include "storaged/state/superblock.h"
 
-#define STOP_GRACE_MS 5000
+constexpr int STOP_GRACE_MS = 5000;
 
 int node_new(const struct node_config *config,
              struct node **ret_node,

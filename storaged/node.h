@@ -14,7 +14,7 @@
 #include "storaged/health/data_watch.h"
 
 /* Default `reserve`: it depends on the filesystem (docs/failures.md). */
-#define NODE_RESERVE_DEFAULT UINT64_MAX
+constexpr uint64_t NODE_RESERVE_DEFAULT = UINT64_MAX;
 
 struct node_config {
     uint32_t id;      /* a node of the map */

@@ -11,11 +11,11 @@
 #include "common/fd_io.h"
 #include "storaged/block/index_place.h"
 
-#define RESERVE_MAX ((uint64_t)1 << 30) /* of the default */
+constexpr uint64_t RESERVE_MAX = (uint64_t)1 << 30; /* of the default */
 
 /* However small the disk, each shard's write-ahead log grows to 256 KiB, and
  * these logs may take a quarter of the reserve. */
-#define RESERVE_PER_SHARD ((uint64_t)1 << 20)
+constexpr uint64_t RESERVE_PER_SHARD = (uint64_t)1 << 20;
 
 /* The parent is synced in any case, because an interrupted start may have
  * created the directory. */

@@ -37,13 +37,13 @@
 #include "storaged/state/meta_dir.h"
 #include "storaged/state/superblock.h"
 
-#define CORES_PER_POLLER 4
-#define POLLERS_MAX      4
+constexpr int CORES_PER_POLLER = 4;
+constexpr int POLLERS_MAX = 4;
 
 /* Pages of the metadata's log after which it is checkpointed. */
-#define META_PAGE_SIZE 4096u
-#define LOG_PAGES_MIN  256u
-#define LOG_PAGES_MAX  16384u
+constexpr unsigned META_PAGE_SIZE = 4096;
+constexpr unsigned LOG_PAGES_MIN = 256;
+constexpr unsigned LOG_PAGES_MAX = 16384;
 
 static int make_blocks(struct node *node,
                        const struct node_config *config,

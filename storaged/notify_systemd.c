@@ -5,7 +5,7 @@
 #include "common/err.h"
 #include "common/log.h"
 
-#define PINGS_PER_TIMEOUT 3
+constexpr int PINGS_PER_TIMEOUT = 3;
 
 void notify_send(const char *state)
 {

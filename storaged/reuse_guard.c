@@ -15,9 +15,9 @@
 #include "storaged/state/map_tracker.h"
 
 /* The server accepts 256 calls at a time, and other clients need some. */
-#define WAITING_MAX 128u
-#define CACHE_SIZE  1024u
-#define KEYS_MAX    16u /* of a valid request */
+constexpr unsigned WAITING_MAX = 128;
+constexpr unsigned CACHE_SIZE = 1024;
+constexpr unsigned KEYS_MAX = 16; /* of a valid request */
 
 /* An object that a shard has recorded. */
 struct recorded {

@@ -9,11 +9,11 @@
 #include "common/clock.h"
 #include "common/thread/backoff.h"
 
-#define NS_PER_MS INT64_C(1000000)
+constexpr int64_t NS_PER_MS = 1000000;
 
-#define PATIENCE_MS 5000
-#define TRY_MS      2000
-#define PAUSE_MS    200
+constexpr int PATIENCE_MS = 5000;
+constexpr int TRY_MS = 2000;
+constexpr int PAUSE_MS = 200;
 
 /* `ret_expiry_ns` may be NULL. Errors: those of clock_poll_run() */
 static int adopt_until(struct rpc_client *rpc,

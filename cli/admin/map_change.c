@@ -13,14 +13,14 @@
 #include "common/feature.h"
 #include "common/thread/backoff.h"
 
-#define CALL_MS  15000
-#define PAUSE_MS 200 /* before a retry */
+constexpr int CALL_MS = 15000;
+constexpr int PAUSE_MS = 200; /* before a retry */
 
 /* How long each node may take to reply, and to receive the new map. */
-#define REPLY_MS       500
-#define PROPAGATION_MS 2000
+constexpr int REPLY_MS = 500;
+constexpr int PROPAGATION_MS = 2000;
 
-#define CALLS_MAX 64u /* at a time */
+constexpr unsigned CALLS_MAX = 64; /* at a time */
 
 /* Returns whether there is a call to wait for. */
 static bool start_query(struct rpc_client *rpc,

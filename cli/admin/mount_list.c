@@ -12,7 +12,7 @@
 #include "common/text/size_text.h"
 
 /* Two heartbeats are overdue, or one of an idle mount. */
-#define UNRESPONSIVE_MS 7000u
+constexpr unsigned UNRESPONSIVE_MS = 7000;
 
 /* Errors: -ENOMEM */
 static int complete(Gabion__MountInfo *mount)

@@ -10,12 +10,12 @@
 #include "common/feature.h"
 #include "common/thread/backoff.h"
 
-#define TIMEOUT_MS 4000
-#define RISE_MS    3000
-#define PAUSE_MS   100
+constexpr int TIMEOUT_MS = 4000;
+constexpr int RISE_MS = 3000;
+constexpr int PAUSE_MS = 100;
 
-#define MOVES_MS       600000
-#define MOVES_PAUSE_MS 500
+constexpr int MOVES_MS = 600000;
+constexpr int MOVES_PAUSE_MS = 500;
 
 int newest_map(struct rpc_client *rpc, struct cluster_map **map)
 {

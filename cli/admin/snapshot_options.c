@@ -7,7 +7,7 @@
 #include "cluster/snapshot/snapshot_rules.h"
 #include "common/config.h"
 
-#define N_COUNTS 5u
+constexpr unsigned N_COUNTS = 5;
 
 static const char *const count_names[N_COUNTS] = { "last", "hourly", "daily",
                                                    "weekly", "monthly" };

@@ -20,8 +20,8 @@
 #include "common/thread/backoff.h"
 
 /* A shard examines a new entry within seconds. */
-#define DATING_MS      10000
-#define DATING_POLL_MS 300
+constexpr int DATING_MS = 10000;
+constexpr int DATING_POLL_MS = 300;
 
 /* A directory, in the tree or in the trash, and its name. */
 struct directory {
@@ -152,11 +152,11 @@ static int find_path(struct trash_view *view, struct trash_item *item)
  * its inode, so each level queries all shards. */
 
 /* Costs, in entries of the trash that could be read instead. */
-#define LISTING_COST 32u
-#define FREE_COST    1024u
+constexpr unsigned LISTING_COST = 32;
+constexpr unsigned FREE_COST = 1024;
 
 /* What a confined client takes for the size of the whole trash. */
-#define ASSUMED_TOTAL 16384u
+constexpr unsigned ASSUMED_TOTAL = 16384;
 
 struct level {
     struct stop {

@@ -18,8 +18,8 @@
 
 #include "client/bulk/light_client.h"
 
-#define SOURCE_MS  1000 /* to identify the cluster of a mount */
-#define NAME_FOUND 1    /* ends a listing */
+constexpr int SOURCE_MS = 1000; /* to identify the cluster of a mount */
+constexpr int NAME_FOUND = 1;   /* ends a listing */
 
 /* The first `top_length` bytes of `path` lead to the directory `top`. */
 static int descend_from(struct light_client *light,

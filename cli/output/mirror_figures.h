@@ -5,7 +5,7 @@
 #include "common/config.h"
 
 /* A running service reports at least this often. */
-#define MIRROR_REPORT_MS INT64_C(60000)
+constexpr int64_t MIRROR_REPORT_MS = 60000;
 
 struct mirror_figures {
     uint64_t n_mirrors;

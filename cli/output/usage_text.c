@@ -9,7 +9,7 @@
 #include "common/config.h"
 
 /* The entry of a group lists its members. */
-#define ENTRY_SIZE 65536u
+constexpr unsigned ENTRY_SIZE = 65536;
 
 struct usage_name usage_owner_name(Gabion__QuotaKind kind, uint32_t id)
 {

@@ -6,7 +6,7 @@
 #include "cli/output/json.h"
 #include "cluster/usage/usage_client.h"
 
-#define USAGE_TIMEOUT_MS 10000
+constexpr int USAGE_TIMEOUT_MS = 10000;
 
 struct usage_name {
     char text[PATH_MAX];

@@ -7,7 +7,7 @@
 
 #include "cluster/meta/history_escape.h"
 
-#define KEY_END ' '
+constexpr int KEY_END = ' ';
 
 char *history_name_escape(const char *key, char ret_code[HISTORY_NAME_SIZE])
 {

@@ -23,18 +23,19 @@
 #define HISTORY_PARENT    ".gabion-s3"
 #define HISTORY_DIRECTORY "versions"
 
-#define HISTORY_KEY_SIZE_MAX 1024u
+constexpr unsigned HISTORY_KEY_SIZE_MAX = 1024;
 
 /* A code ends with these. */
-#define HISTORY_POSITION_DIGITS 16u
+constexpr unsigned HISTORY_POSITION_DIGITS = 16;
 
-#define HISTORY_NAME_PIECE 200u
+constexpr unsigned HISTORY_NAME_PIECE = 200;
 
 /* The most directories in the path of an entry. */
-#define HISTORY_NAME_DEPTH_MAX (2 * HISTORY_KEY_SIZE_MAX / HISTORY_NAME_PIECE)
+constexpr unsigned HISTORY_NAME_DEPTH_MAX =
+    2 * HISTORY_KEY_SIZE_MAX / HISTORY_NAME_PIECE;
 
 /* Has room for a code, a path or the name of any file at the greatest depth. */
-#define HISTORY_NAME_SIZE (2 * HISTORY_KEY_SIZE_MAX + 512u)
+constexpr unsigned HISTORY_NAME_SIZE = 2 * HISTORY_KEY_SIZE_MAX + 512u;
 
 /* Escape a key, or the start of one. Of a string that is too long for a key,
  * only so much is used that its order among keys stays the same. Returns the

@@ -5,7 +5,7 @@
 
 #include "client/annotation/version_id.h"
 
-#define HISTORY_POSITION_SPREAD (1u << 20)
+constexpr unsigned HISTORY_POSITION_SPREAD = 1u << 20;
 
 /* Get a position above `highest`: the version's id if possible. Otherwise it
  * depends on the version, so that the names in two histories are unlikely to

@@ -11,13 +11,13 @@
 #include "common/memory/arena.h"
 #include "common/object/compression.h"
 
-#define MAGIC             0x314e4147u /* "GAN1" */
-#define LENGTH_MAX        (1u << 20)
-#define N_SAMPLES         16u
-#define SAMPLE_SIZE       (1u << 20)
-#define READ_SIZE         SAMPLE_SIZE
-#define PARTS_MAX         10000u
-#define ANNOTATION_FORMAT 1u
+constexpr unsigned MAGIC = 0x314e4147; /* "GAN1" */
+constexpr unsigned LENGTH_MAX = 1u << 20;
+constexpr unsigned N_SAMPLES = 16;
+constexpr unsigned SAMPLE_SIZE = 1u << 20;
+constexpr unsigned READ_SIZE = SAMPLE_SIZE;
+constexpr unsigned PARTS_MAX = 10000;
+constexpr unsigned ANNOTATION_FORMAT = 1;
 
 struct header {
     uint32_t magic;

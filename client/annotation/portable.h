@@ -19,7 +19,7 @@
 
 /* ext4 keeps all xattrs of an inode in one block of 4 KiB. A longer value is
  * compressed, and if that is not enough, loses the checksums of the parts. */
-#define PORTABLE_SIZE_WANTED 3584u
+constexpr unsigned PORTABLE_SIZE_WANTED = 3584;
 
 /* An inode at one moment. */
 struct portable_inode {

@@ -11,13 +11,13 @@
 #include "proto/annotation.pb-c.h"
 
 /* The content version of a file that has been published. */
-#define RECORD_PUBLISHED_VERSION 1u
+constexpr unsigned RECORD_PUBLISHED_VERSION = 1;
 
 /* A value of Object.content_version that no file has. */
-#define RECORD_NEVER_INTACT UINT64_MAX
+constexpr uint64_t RECORD_NEVER_INTACT = UINT64_MAX;
 
 /* A value of Admission.bucket_created_ns that no bucket has. */
-#define RECORD_NO_BUCKET INT64_C(-1)
+constexpr int64_t RECORD_NO_BUCKET = -1;
 
 /* Identifies the bytes of a file among all files and times. */
 struct record_bytes {

@@ -12,11 +12,11 @@
 #include "client/annotation/record.h"
 
 /* The bit that is set in derived version ids. */
-#define OBJECT_VERSION_DERIVED (UINT64_C(1) << 63)
+constexpr uint64_t OBJECT_VERSION_DERIVED = UINT64_C(1) << 63;
 
 /* The bit of the mode that gives a file without a record a derived id in the
  * history, where it would otherwise be the null version. */
-#define VERSION_ID_UNRECORDED S_ISVTX
+constexpr int VERSION_ID_UNRECORDED = S_ISVTX;
 
 /* What version_id_at() needs to know of a file and its record. */
 struct object_claim {

@@ -46,7 +46,7 @@ uint64_t call_id(void);
 /* The call will not be repeated. Any thread may end it. */
 void call_end(struct ledger *ledger, uint64_t id);
 
-#define STEP_WAS_DONE 1
+constexpr int STEP_WAS_DONE = 1;
 
 /* Returns STEP_WAS_DONE if an earlier process has done the step. Otherwise the
  * thread's next change of that kind is the step.

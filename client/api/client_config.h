@@ -7,7 +7,7 @@
 
 #include "client/ledger/handover_marks.h"
 
-#define CLIENT_CACHE_SIZE_MIN ((uint64_t)32 << 20)
+constexpr uint64_t CLIENT_CACHE_SIZE_MIN = (uint64_t)32 << 20;
 
 /* When a read updates the inode's access time: see mount(8). */
 enum option_atime {

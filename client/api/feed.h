@@ -20,7 +20,7 @@ struct client;
 struct feed;
 struct light_client;
 
-#define FEED_KEEP_S_MAX (7u * 86400)
+constexpr unsigned FEED_KEEP_S_MAX = 7u * 86400;
 
 enum feed_kind {
     FEED_CREATE,

@@ -44,7 +44,8 @@ struct client;  /* a connection to a cluster, with its session and caches */
 struct fs_file; /* an open regular file */
 struct fs_dir;  /* an open directory */
 
-#define FS_UNKNOWN_ID UINT32_MAX /* of a user or group without any rights */
+/* Of a user or group without any rights. */
+constexpr uint32_t FS_UNKNOWN_ID = UINT32_MAX;
 
 /* The user on whose behalf a call is made. Borrowed during the call. */
 struct fs_caller {
@@ -226,17 +227,22 @@ MUST_CHECK int fs_getattr(struct client *client,
                           uint64_t ino,
                           struct fs_attr *ret_attr);
 
-#define FS_SET_MODE      0x001u
-#define FS_SET_UID       0x002u
-#define FS_SET_GID       0x004u
-#define FS_SET_SIZE      0x008u
-#define FS_SET_ATIME     0x010u
-#define FS_SET_MTIME     0x020u
-#define FS_SET_ATIME_NOW 0x080u /* the current time instead of `atime` */
-#define FS_SET_MTIME_NOW 0x100u /* the current time instead of `mtime` */
+constexpr unsigned FS_SET_MODE = 0x001;
+constexpr unsigned FS_SET_UID = 0x002;
+constexpr unsigned FS_SET_GID = 0x004;
+constexpr unsigned FS_SET_SIZE = 0x008;
+constexpr unsigned FS_SET_ATIME = 0x010;
+constexpr unsigned FS_SET_MTIME = 0x020;
+
+/* The current time instead of `atime`. */
+constexpr unsigned FS_SET_ATIME_NOW = 0x080;
+
+/* The current time instead of `mtime`. */
+constexpr unsigned FS_SET_MTIME_NOW = 0x100;
+
 /* Alone: only update the ctime. Unless the caller `keeps_setid`, also clear the
  * set-ID bits, which needs the owner. That is chown(2) with -1 for both IDs. */
-#define FS_SET_CTIME 0x400u
+constexpr unsigned FS_SET_CTIME = 0x400;
 
 struct fs_setattr {
     unsigned valid; /* FS_SET_*: which members apply */
@@ -330,7 +336,7 @@ MUST_CHECK int fs_fsyncdir(struct fs_dir *dir);
 
 /* A flag of fs_open(): the file runs as a program until it is closed. This is
  * Linux's __FMODE_EXEC. */
-#define FS_OPEN_EXEC 040
+constexpr int FS_OPEN_EXEC = 040;
 
 /* Open a regular file. It has at least the data that any client had closed
  * before (close-to-open consistency). Of the `flags` of open(2), the access

@@ -40,9 +40,9 @@
 
 struct cluster_map;
 
-#define FS_CONDITION_FAILED (-EUCLEAN)
+constexpr int FS_CONDITION_FAILED = -EUCLEAN;
 
-#define FS_ANNOTATION_MAX (512u << 10)
+constexpr unsigned FS_ANNOTATION_MAX = 512u << 10;
 
 /* Opaque bytes that belong to an inode. Mounts show them only to root. An
  * inode without an annotation has one of size 0. */
@@ -52,7 +52,7 @@ struct fs_annotation {
 };
 
 /* The content version of every file that fs_draft_publish() creates. */
-#define FS_CONTENT_PUBLISHED 1u
+constexpr unsigned FS_CONTENT_PUBLISHED = 1;
 
 /* The values are stored, and are those of proto/metadata.proto. */
 enum fs_retention_mode {
@@ -191,7 +191,7 @@ MUST_CHECK int fs_whole_walk(struct client *client,
 
 /* ---------------------------------------------------------------- listings */
 
-#define FS_LIST_LIMIT_MAX 1024u
+constexpr unsigned FS_LIST_LIMIT_MAX = 1024;
 
 struct fs_list_query {
     uint64_t directory;
@@ -235,7 +235,7 @@ MUST_CHECK int fs_whole_list(struct client *client,
                              struct fs_listing *ret_listing);
 void fs_listing_clear(struct fs_listing *listing);
 
-#define FS_LIST_AHEAD_MAX 16u
+constexpr unsigned FS_LIST_AHEAD_MAX = 16;
 
 /* Run a valid query concurrently on 1..FS_LIST_AHEAD_MAX directories in place
  * of its own. A page that could not be read is zeroed, so its `entries` are

@@ -3,8 +3,8 @@
 
 #include <sys/uio.h>
 
-#define READ_VIEW_CHUNKS_MAX 4u
-#define READ_VIEW_IOV_MAX    96u
+constexpr unsigned READ_VIEW_CHUNKS_MAX = 4;
+constexpr unsigned READ_VIEW_IOV_MAX = 96;
 
 /* The data of a read. The parts that the cache does not lend are in the
  * caller's buffer, each at its offset in the read. Zero-initialise. */

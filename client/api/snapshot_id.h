@@ -4,13 +4,13 @@
 
 #include "cluster/meta/ino.h"
 
-#define INO_REALM_RESERVED 3072u
+constexpr unsigned INO_REALM_RESERVED = 3072;
 
 static_assert(MAP_CLIENTS_MAX < INO_REALM_RESERVED,
               "a realm has the number of a client");
 
 /* There are 2^SNAPSHOT_INO_BITS values of st_ino for those realms. */
-#define SNAPSHOT_INO_BITS 50u
+constexpr unsigned SNAPSHOT_INO_BITS = 50;
 
 static inline bool fs_is_snapshot(uint64_t ino)
 {

@@ -8,20 +8,22 @@
 #include "client/bulk/op_queue.h"
 
 /* Values of `flags`. */
-#define BULK_DIRECTORY           1u /* the name is that of a directory */
-#define BULK_MANAGES_RETENTION   2u /* as in Op */
-#define BULK_SETS_PERIOD         4u /* as in SetRetention */
-#define BULK_BYPASSES_GOVERNANCE 8u /* as in SetRetention */
+enum : unsigned {
+    BULK_DIRECTORY = 1,           /* the name is that of a directory */
+    BULK_MANAGES_RETENTION = 2,   /* as in Op */
+    BULK_SETS_PERIOD = 4,         /* as in SetRetention */
+    BULK_BYPASSES_GOVERNANCE = 8, /* as in SetRetention */
 
-/* Another inode of its type is about to get the name that this one loses, so
- * listeners see no deletion. */
-#define BULK_VACATES 16u
-/* The published file is unfinished until bulk_note_close(). */
-#define BULK_IS_OPEN 32u
+    /* Another inode of its type is about to get the name that this one loses,
+     * so listeners see no deletion. */
+    BULK_VACATES = 16,
+    /* The published file is unfinished until bulk_note_close(). */
+    BULK_IS_OPEN = 32,
+};
 
 /* ------------------------------------------------------------------ inodes */
 
-#define BULK_SET_POLICY 0x040u
+constexpr unsigned BULK_SET_POLICY = 0x040;
 
 struct bulk_attr {
     uint32_t valid; /* BULK_SET_POLICY, and FS_SET_* except for *_NOW */

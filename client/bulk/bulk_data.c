@@ -13,9 +13,9 @@
 #include "client/fs/client.h"
 #include "client/inode/file_meta.h"
 
-#define PIECE_SIZE ((size_t)1 << 20)
+constexpr size_t PIECE_SIZE = (size_t)1 << 20;
 
-#define LIBRARY_SIZE_MIN 4096u
+constexpr unsigned LIBRARY_SIZE_MIN = 4096;
 
 static const struct file_attr empty = { .data_version = 1 };
 

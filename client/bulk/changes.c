@@ -16,7 +16,7 @@
 
 #include "client/meta/meta_client.h"
 
-#define PAGE_ROWS 1024u
+constexpr unsigned PAGE_ROWS = 1024;
 
 struct fetch {
     struct meta_client *meta; /* borrowed */

@@ -15,7 +15,7 @@
 #include "client/file/file.h"
 #include "client/fs/client.h"
 
-#define OBJECTS_AT_A_TIME 8u
+constexpr unsigned OBJECTS_AT_A_TIME = 8;
 
 int gather_add(struct gather *gather,
                const Gabion__GetLayoutReply *layout,

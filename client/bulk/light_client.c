@@ -13,16 +13,16 @@
 #include "client/fs/client.h"
 #include "client/meta/meta_client_internal.h"
 
-#define PROBE_MS 1000
+constexpr int PROBE_MS = 1000;
 
 /* Longer than the session of a dead mount lasts. */
-#define LEASE_MS 30000
+constexpr int LEASE_MS = 30000;
 
 /* How long the map may take to show a move that a shard has reported. */
-#define FOLLOW_MS 30000
+constexpr int FOLLOW_MS = 30000;
 
 /* Of a listing with attributes. */
-#define PAGE_ENTRIES 1024u
+constexpr unsigned PAGE_ENTRIES = 1024;
 
 /* meta_client.fetch_map. After a failure, the call comes here again. */
 static void fetch_map(void *context)

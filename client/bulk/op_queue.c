@@ -9,8 +9,8 @@
 #include "client/whole/whole_impl.h"
 
 /* A message ends when it has this size. */
-#define MESSAGE_SIZE   (512u << 10)
-#define GROUP_SIZE_MAX (2u << 20)
+constexpr unsigned MESSAGE_SIZE = 512u << 10;
+constexpr unsigned GROUP_SIZE_MAX = 2u << 20;
 
 /* Send one message with ops from `*next` on, and advance `*next`. */
 static int submit_some(const struct op_queue *queue, size_t *next)

@@ -12,7 +12,7 @@
 
 struct client;
 
-#define OP_QUEUE_MAX 192u
+constexpr unsigned OP_QUEUE_MAX = 192;
 
 /* Called for an op that has failed with `rc`. Returns 0 to continue. */
 typedef int op_queue_failed_cb(void *context, const void *subject, int rc);

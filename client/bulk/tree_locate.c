@@ -15,7 +15,7 @@
 #include "client/bulk/tree.h"
 #include "client/meta/meta_client.h"
 
-#define QUERIES_MAX 1024u
+constexpr unsigned QUERIES_MAX = 1024;
 
 struct query {
     struct tree_node *node; /* borrowed */

@@ -18,30 +18,30 @@
 #include "client/cluster/mount_identity.h"
 
 /* Delay before a map that could not be applied is tried again. */
-#define REFUSED_MS 3000
+constexpr int REFUSED_MS = 3000;
 
 /* How long map_watch_sync() waits, and how often. */
-#define CONFIRM_MS        5000
-#define CONFIRM_PERIOD_MS 10000
+constexpr int CONFIRM_MS = 5000;
+constexpr int CONFIRM_PERIOD_MS = 10000;
 
 /* How long map_watch_refresh() waits for each node. */
-#define REFRESH_MS 300
+constexpr int REFRESH_MS = 300;
 
 /* How long the nodes must be unresponsive before the seeds are queried, and how
  * long each query may take. */
-#define SEEDS_AFTER_MS 3000
-#define SEED_MS        1000
+constexpr int SEEDS_AFTER_MS = 3000;
+constexpr int SEED_MS = 1000;
 
 /* A refusal counts once no node has replied for this long, because one node may
  * merely have an old map. */
-#define REFUSAL_AFTER_MS 3000
+constexpr int REFUSAL_AFTER_MS = 3000;
 
 /* How long the watch relies on map_watch_announce() after a call: longer
  * than the time between heartbeats. */
-#define ANNOUNCED_MS 7000
+constexpr int ANNOUNCED_MS = 7000;
 
 /* How often the identity is checked for a change or a due renewal. */
-#define IDENTITY_MS 1000
+constexpr int IDENTITY_MS = 1000;
 
 struct map_watch {
     struct rpc_client *rpc CACHED; /* borrowed */

@@ -14,12 +14,12 @@
 #include "client/ledger/handover_marks.h"
 
 /* Timeout for fetching a key from the nodes. */
-#define FIND_MS 3000
+constexpr int FIND_MS = 3000;
 
 /* A key that the nodes lack is not requested again for this long. */
-#define REFUSED_MS 5000
+constexpr int REFUSED_MS = 5000;
 
-#define LOG_PERIOD_MS 10000
+constexpr int LOG_PERIOD_MS = 10000;
 
 struct mount_keys {
     struct mount_keys_config config CACHED; /* without the map */

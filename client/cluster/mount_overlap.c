@@ -14,7 +14,7 @@
 
 /* Resolving takes time, so only this many known addresses are compared by it.
  */
-#define RESOLVED_MAX 16u
+constexpr unsigned RESOLVED_MAX = 16;
 
 /* The kernel appends this to a root whose name it has dropped. */
 #define DELETED "//deleted"

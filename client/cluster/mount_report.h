@@ -11,7 +11,7 @@
 #include "client/api/client_config.h"
 
 /* Rates are measured over at least this long. */
-#define MOUNT_REPORT_PERIOD_MS 1000
+constexpr int MOUNT_REPORT_PERIOD_MS = 1000;
 
 struct mount_report {
     Gabion__MountReport message HINT;

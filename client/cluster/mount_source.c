@@ -7,7 +7,7 @@
 #include "common/config.h"
 #include "common/rpc_address.h"
 
-#define NODES_MAX 1024u
+constexpr unsigned NODES_MAX = 1024;
 
 void mount_source_free_seeds(char **seeds, size_t n_seeds)
 {

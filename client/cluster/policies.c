@@ -9,8 +9,8 @@
 #include "common/thread/lock_guard.h"
 
 /* How long a request is repeated that the cluster cannot decide yet. */
-#define ADMISSION_MS       15000
-#define ADMISSION_PAUSE_MS 200
+constexpr int ADMISSION_MS = 15000;
+constexpr int ADMISSION_PAUSE_MS = 200;
 
 void policies_init(struct policies *policies,
                    const struct policies_config *config)

@@ -13,27 +13,27 @@
 #include "common/sorted.h"
 #include "common/thread/lock_guard.h"
 
-#define FRAGMENT 4096u
-#define FRESH_MS 1000
+constexpr unsigned FRAGMENT = 4096;
+constexpr int FRESH_MS = 1000;
 
 /* A credit lasts longer by this many times the duration of its query, so that
  * an unresponsive node delays few calls. */
-#define CREDIT_QUERIES 30
+constexpr int CREDIT_QUERIES = 30;
 
 /* A range of at most this share of a credit can use it for this much longer.
  * Programs that allocate each small file would otherwise query all nodes every
  * second. */
-#define SMALL_SHARE 1024u
-#define SMALL_MS    30000
+constexpr unsigned SMALL_SHARE = 1024;
+constexpr int SMALL_MS = 30000;
 
 /* Deferred reservations take at most these shares of the room: each of them,
  * and all within the time after which the nodes know them. */
-#define DEFERRED_SHARE     256u
-#define ALL_DEFERRED_SHARE 8u
-#define DEFERRED_MS        3000
+constexpr unsigned DEFERRED_SHARE = 256;
+constexpr unsigned ALL_DEFERRED_SHARE = 8;
+constexpr int DEFERRED_MS = 3000;
 
 /* The number of free inodes that statfs(2) reports. */
-#define INODES_FREE (UINT64_C(1) << 40)
+constexpr uint64_t INODES_FREE = UINT64_C(1) << 40;
 
 void statfs_cache_init(struct statfs_cache *cache,
                        struct rpc_client *rpc,

@@ -22,7 +22,7 @@ struct statfs_credit {
     int64_t until_ms CACHED;
 };
 
-#define STATFS_CREDITS 7u
+constexpr unsigned STATFS_CREDITS = 7;
 
 /* All members are private. */
 struct statfs_cache {

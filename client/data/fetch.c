@@ -12,13 +12,13 @@
 #include "common/sorted.h"
 
 /* Transferring this many unwanted bytes costs less than another RPC. */
-#define GAP_MAX ((uint64_t)16 << 10)
+constexpr uint64_t GAP_MAX = (uint64_t)16 << 10;
 
 /* A chunk is read ahead if one in this many of its bytes is wanted. */
-#define DENSITY_MIN 4u
+constexpr unsigned DENSITY_MIN = 4;
 
 /* Maximum number of chunks that one call of fetch_ahead() starts. */
-#define AHEAD_CHUNKS_MAX 128u
+constexpr unsigned AHEAD_CHUNKS_MAX = 128;
 
 /* Pieces of one object that are read together. */
 struct group {

@@ -11,7 +11,7 @@
 
 #include "client/data/extent_map.h"
 
-#define FILE_INLINE_MAX 16384u
+constexpr unsigned FILE_INLINE_MAX = 16384;
 
 /* A range of a file in a commit. */
 struct extent {
@@ -55,8 +55,8 @@ struct file_set {
 
 /* Extents per page of a layout: for a random access, and for a page that
  * continues the previous one. */
-#define LAYOUT_PAGE_SHORT 256u
-#define LAYOUT_PAGE_LONG  2048u
+constexpr unsigned LAYOUT_PAGE_SHORT = 256;
+constexpr unsigned LAYOUT_PAGE_LONG = 2048;
 
 /* A page of a file's committed extents. */
 struct layout {

@@ -11,23 +11,23 @@
 #include "client/ledger/handover_marks.h"
 
 /* The window is this many times the product, plus one. */
-#define GAIN 2
+constexpr int GAIN = 2;
 
 /* The weights of a sample that is above the estimate, and of one below. A stall
  * of a few transfers must not close the window. */
-#define WEIGHT_UP   0.5
-#define WEIGHT_DOWN 0.03
+constexpr double WEIGHT_UP = 0.5;
+constexpr double WEIGHT_DOWN = 0.03;
 
 /* The lowest latency is replaced after this time, since the path may have
  * become longer. Only a transfer that began alone replaces it: the latency of
  * the others includes the queue that the window itself causes. If there has
  * been no such transfer, the window *drains*: one thread runs jobs until the
  * others have finished theirs and it has had one transfer alone. */
-#define LATENCY_VALID_NS INT64_C(10000000000)
+constexpr int64_t LATENCY_VALID_NS = 10000000000;
 
 /* A drain lasts for the running transfers and this many more: one that the
  * remaining thread may begin beside them, and one that it can begin alone. */
-#define DRAIN_EXTRA_TRANSFERS 2
+constexpr int DRAIN_EXTRA_TRANSFERS = 2;
 
 struct io_window {
     struct thread_pool *pool HINT; /* owned */

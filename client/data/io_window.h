@@ -18,8 +18,8 @@
 #include "common/err.h"
 #include "common/thread/thread_pool.h"
 
-#define IO_WINDOW_MIN 3u
-#define IO_WINDOW_MAX 64u
+constexpr unsigned IO_WINDOW_MIN = 3;
+constexpr unsigned IO_WINDOW_MAX = 64;
 
 struct io_window;
 

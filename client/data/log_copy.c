@@ -14,7 +14,7 @@
 #include "client/data/log_impl.h"
 
 /* Nodes that lose so many copies in a row fail the call. The data is kept. */
-#define COPIES_MAX 4u
+constexpr unsigned COPIES_MAX = 4;
 
 /* Append the object's next stripe to its copy. `space` has room for a stripe.
  */

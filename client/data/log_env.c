@@ -9,8 +9,8 @@
 
 #include "client/data/write_room.h"
 
-#define NARROW_LOG_PERIOD_MS  600000
-#define FAILURE_LOG_PERIOD_MS 10000
+constexpr int NARROW_LOG_PERIOD_MS = 600000;
+constexpr int FAILURE_LOG_PERIOD_MS = 10000;
 
 /* The list only grows, so it needs no lock. Threads that race may add the same
  * env twice, which is harmless. */

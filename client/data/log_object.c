@@ -14,7 +14,7 @@
 #include "client/data/log_impl.h"
 
 /* How often a brief wait checks whether it has stalled. */
-#define STALL_POLL_MS 50
+constexpr int STALL_POLL_MS = 50;
 
 void log_stripe_free(struct stripe *stripe)
 {

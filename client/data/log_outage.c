@@ -6,12 +6,12 @@
 #include "common/clock.h"
 
 /* How long a stored stripe shows that the next one can be stored. */
-#define EVIDENCE_MS 3000
+constexpr int EVIDENCE_MS = 3000;
 
 /* A wait stalls after this long if too few nodes are up, and after that long
  * without progress. The latter exceeds the delay that one hung node causes. */
-#define LACKING_MS 250
-#define STALL_MS   5000
+constexpr int LACKING_MS = 250;
+constexpr int STALL_MS = 5000;
 
 void log_outage_note(struct log_outage *outage, int64_t start_ms, int rc)
 {

@@ -9,7 +9,7 @@
 #include "common/array.h"
 #include "common/clock.h"
 
-#define SMALL_MIN 1024u
+constexpr unsigned SMALL_MIN = 1024;
 
 bool pending_is_empty(const struct pending *pending)
 {

@@ -16,43 +16,43 @@
 
 /* A chunk is cached once this many small files have been read from it. The
  * count is kept for N_TOUCHED chunks. */
-#define NEIGHBOURS_MIN 3u
-#define N_TOUCHED      64u
+constexpr unsigned NEIGHBOURS_MIN = 3;
+constexpr unsigned N_TOUCHED = 64;
 
 /* An object of up to this size is cached at its first read, because a node
  * sends whole blocks of it anyway. Small updates leave many in one page. */
-#define TINY_OBJECT_MAX 4096u
+constexpr unsigned TINY_OBJECT_MAX = 4096;
 
 /* An entry counts as at least this size, because its struct takes memory too.
  */
-#define ENTRY_COST_MIN 1024u
+constexpr unsigned ENTRY_COST_MIN = 1024;
 
 /* After this many small files of a cached chunk, the next one is read ahead. */
-#define NEIGHBOURS_AHEAD 8u
+constexpr unsigned NEIGHBOURS_AHEAD = 8;
 
 /* Read-ahead is renewed when half of it has been read, and what is left then
  * must still fill the window. */
-#define AHEAD_WINDOWS 3u
+constexpr unsigned AHEAD_WINDOWS = 3;
 
 /* The files of a tree differ in size and in their nodes, so a reader of a tree
  * needs more slack than one of a single file. */
-#define TREE_AHEAD_MIN ((uint64_t)16 << 20)
+constexpr uint64_t TREE_AHEAD_MIN = (uint64_t)16 << 20;
 
 /* The credit is at most this part of the cache. A byte earns HIT_GAIN if a
  * guess has it, and otherwise one MISS_PART-th. */
-#define CREDIT_PART 4u
-#define HIT_GAIN    2u
-#define MISS_PART   32u
+constexpr unsigned CREDIT_PART = 4;
+constexpr unsigned HIT_GAIN = 2;
+constexpr unsigned MISS_PART = 32;
 
 /* Read-ahead is not evicted for this long, because its reader may be waiting
  * for a disk while other readers fill the cache. */
-#define AHEAD_KEPT_MS 3000
+constexpr int AHEAD_KEPT_MS = 3000;
 
 /* The most chunks of a degraded stripe that are loaded together. */
-#define GROUP_MAX 4u
+constexpr unsigned GROUP_MAX = 4;
 
 /* The most parts in a batch. That fills a few RPCs for each node. */
-#define BATCH_MAX 512u
+constexpr unsigned BATCH_MAX = 512;
 
 enum entry_state {
     ENTRY_QUEUED,  /* it waits for its reader, or an I/O thread */

@@ -29,7 +29,7 @@
 #include "client/ledger/handover_marks.h"
 
 /* Chunks are whole stripes, as many as fit into this, or at least one unit. */
-#define READ_CHUNK_MAX (1u << 20)
+constexpr unsigned READ_CHUNK_MAX = 1u << 20;
 
 struct read_cache;
 struct read_chunk;

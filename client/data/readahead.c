@@ -3,16 +3,16 @@
 #include <string.h>
 #include <sys/param.h>
 
-#define WINDOW_MIN ((uint64_t)1 << 20)
+constexpr uint64_t WINDOW_MIN = (uint64_t)1 << 20;
 
 /* Maximum distance between a big read and the end of its stream. */
-#define STRAY_MAX ((uint64_t)2 << 20)
+constexpr uint64_t STRAY_MAX = (uint64_t)2 << 20;
 
 /* Number of consecutive small reads that make a sequential stream. */
-#define RUN_MIN 3u
+constexpr unsigned RUN_MIN = 3;
 
 /* A stream that has read this many windows wastes little when it ends. */
-#define PROVEN_WINDOWS 4u
+constexpr unsigned PROVEN_WINDOWS = 4;
 
 static bool belongs(const struct readahead_stream *stream,
                     uint64_t offset,

@@ -10,10 +10,10 @@
 
 #include "client/ledger/handover_marks.h"
 
-#define READAHEAD_STREAMS 4u
+constexpr unsigned READAHEAD_STREAMS = 4;
 
 /* Reads of this size are usually part of a sequential stream. */
-#define READAHEAD_BIG (64u << 10)
+constexpr unsigned READAHEAD_BIG = 64u << 10;
 
 struct readahead_stream {
     uint64_t next HINT;  /* end of the furthest read */

@@ -35,13 +35,13 @@
 #include "client/ledger/ledger_journal.h"
 
 /* Sizes in which the first stripe's buffer grows: many files are small. */
-#define BUF_SMALL  (64u << 10)
-#define BUF_MEDIUM (256u << 10)
+constexpr unsigned BUF_SMALL = 64u << 10;
+constexpr unsigned BUF_MEDIUM = 256u << 10;
 
-#define STREAM_STEP_MIN (512u << 10)
+constexpr unsigned STREAM_STEP_MIN = 512u << 10;
 
 /* The unreserved bytes that an object with reserved ones may have. */
-#define STRAY_MAX (1u << 20)
+constexpr unsigned STRAY_MAX = 1u << 20;
 
 /* ---------------------------------------------------------------- appending */
 

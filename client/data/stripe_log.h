@@ -28,7 +28,7 @@
 struct file_meta;
 struct narrow_env;
 
-#define LOG_KEPT_MAX ((uint64_t)4 << 20)
+constexpr uint64_t LOG_KEPT_MAX = (uint64_t)4 << 20;
 
 /* How long a call waits for the nodes. */
 enum log_wait {

@@ -14,17 +14,17 @@
 #include "client/ledger/ledger_journal.h"
 
 /* Stripe buffers kept for reuse. */
-#define FREE_MAX 16u
+constexpr unsigned FREE_MAX = 16;
 
 /* Stripes that may wait for a place in the window; while some are large. The
  * same limit holds for all writers, so that none starves. */
-#define BACKLOG_MAX       9u
-#define BACKLOG_LARGE_MAX 2u
+constexpr unsigned BACKLOG_MAX = 9;
+constexpr unsigned BACKLOG_LARGE_MAX = 2;
 
 /* Small files can always use this fraction of the limit. */
-#define SMALL_SHARE 32u
+constexpr unsigned SMALL_SHARE = 32;
 
-#define HUGE_PAGE_SIZE ((uintptr_t)2 << 20)
+constexpr uintptr_t HUGE_PAGE_SIZE = (uintptr_t)2 << 20;
 
 struct write_memory {
     pthread_mutex_t lock;          /* guards all below */

@@ -14,42 +14,42 @@
 
 /* A credit is this part of the spare room, or of an object, because other
  * mounts take theirs. A mount that has no valid credit may write BLIND_SIZE. */
-#define CREDIT_PART 16u
-#define CREDIT_MIN  (UINT64_C(256) << 10)
-#define BLIND_SIZE  (UINT64_C(1) << 20)
+constexpr unsigned CREDIT_PART = 16;
+constexpr uint64_t CREDIT_MIN = UINT64_C(256) << 10;
+constexpr uint64_t BLIND_SIZE = UINT64_C(1) << 20;
 
 /* The least room that a wait is for, and the unit of the floor's margin. */
-#define STEP_SIZE (UINT64_C(1) << 20)
+constexpr uint64_t STEP_SIZE = UINT64_C(1) << 20;
 
 /* A credit lasts this long, plus so many times the duration of its query. An
  * unresponsive node then delays few writes. */
-#define CREDIT_MS      10000
-#define CREDIT_QUERIES 100
+constexpr int CREDIT_MS = 10000;
+constexpr int CREDIT_QUERIES = 100;
 
 /* A wait polls at these intervals, and lasts at most this long. */
-#define POLL_MS_MIN 10
-#define POLL_MS_MAX 160
-#define WAIT_MS_MAX 60000
+constexpr int POLL_MS_MIN = 10;
+constexpr int POLL_MS_MAX = 160;
+constexpr int WAIT_MS_MAX = 60000;
 
 /* A request goes to every shard, so it is repeated only at these intervals:
  * while a shard is cleaning, and while the mount does not wait. */
-#define CLEANING_MS 250
-#define ASK_MS      1000
+constexpr int CLEANING_MS = 250;
+constexpr int ASK_MS = 1000;
 
 /* How long deleted data may take to return as free space. That includes the
  * heartbeats of idle mounts. */
-#define GARBAGE_MS 15000
+constexpr int GARBAGE_MS = 15000;
 
 /* A mount whose last wait has succeeded waits this long for dead bytes that the
  * shards cannot free just now. Meanwhile they shrink their logs. */
-#define PATIENCE_MS 25000
+constexpr int PATIENCE_MS = 25000;
 
 /* Other mounts may take the room first, but a disk may also refuse blocks
  * although it reports free space. */
-#define RETRIES_MAX 3u
+constexpr unsigned RETRIES_MAX = 3;
 
 /* After a wait of this length in vain, refusals are final for as long. */
-#define FULL_MS 5000
+constexpr int FULL_MS = 5000;
 
 void write_room_init(struct write_room *room)
 {

@@ -9,13 +9,13 @@
 #include "client/fs/client.h"
 
 /* How soon records are tried again that wait for others, or for their path. */
-#define RETRY_MS 5
-#define STALL_MS 50
+constexpr int RETRY_MS = 5;
+constexpr int STALL_MS = 50;
 
 /* A call passes on events for about this long. */
-#define PASS_MS 100
+constexpr int PASS_MS = 100;
 
-#define MAP_MS 15000
+constexpr int MAP_MS = 15000;
 
 int feed_open(struct meta_client *meta,
               struct session *session,

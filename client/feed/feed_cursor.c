@@ -10,7 +10,7 @@
 
 #include "client/feed/feed_impl.h"
 
-#define CURSOR_BYTES_MAX (32u * (SHARDS_MAX + 1))
+constexpr unsigned CURSOR_BYTES_MAX = 32u * (SHARDS_MAX + 1);
 
 static uint32_t sum_of(const uint8_t *bytes, size_t size)
 {

@@ -11,9 +11,9 @@
 #include "client/meta/meta_client_internal.h"
 
 /* No recording has this epoch, so a position with it gives a gap. */
-#define FEED_EPOCH_LOST 1u
+constexpr unsigned FEED_EPOCH_LOST = 1;
 
-#define FEED_TIES_KEPT 8192u
+constexpr unsigned FEED_TIES_KEPT = 8192;
 
 struct feed_item {
     Gabion__FeedRecord *record; /* owned; NULL: a gap */

@@ -11,8 +11,8 @@
 
 #include "client/feed/feed_impl.h"
 
-#define CALL_MS   15000
-#define NAMES_MAX (1u << 20)
+constexpr int CALL_MS = 15000;
+constexpr unsigned NAMES_MAX = 1u << 20;
 
 struct changed_name {
     struct hash_link by_name;

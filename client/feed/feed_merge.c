@@ -13,12 +13,12 @@
 #include "client/feed/feed_impl.h"
 
 /* How long the records of a transaction wait for the rest. */
-#define TIE_MS 500
+constexpr int TIE_MS = 500;
 
 /* Two entries and two inodes. */
-#define OP_RECORDS_MAX 4u
+constexpr unsigned OP_RECORDS_MAX = 4;
 
-#define NO_SHARD UINT32_MAX
+constexpr uint32_t NO_SHARD = UINT32_MAX;
 
 /* Whether the shard has taken over slots whose earlier records are still due.
  */

@@ -7,7 +7,7 @@
 #include "client/meta/session.h"
 
 /* Some files are never closed, such as those of a writer that has crashed. */
-#define OPEN_FILES_MAX 131072u
+constexpr unsigned OPEN_FILES_MAX = 131072;
 
 struct open_file {
     struct hash_link link;

@@ -15,14 +15,14 @@
 
 #include "client/feed/feed_impl.h"
 
-#define NAMES_MAX 131072u
-#define CALL_MS   3000
+constexpr unsigned NAMES_MAX = 131072;
+constexpr int CALL_MS = 3000;
 
 /* How long a name serves that the inode is known to have lost. */
-#define PAST_MS 1000
+constexpr int PAST_MS = 1000;
 
 /* For the names of all hard links that one change has records of. */
-#define LINKS_SIZE 8192u
+constexpr unsigned LINKS_SIZE = 8192;
 
 struct known_name {
     struct hash_link link;

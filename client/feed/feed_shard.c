@@ -18,25 +18,25 @@
 
 #include "client/feed/feed_impl.h"
 
-#define WAIT_MS 3000  /* for which a shard holds a poll */
-#define CALL_MS 15000 /* the deadline of a poll */
-#define LOOK_MS 500   /* between checks for a new leader */
+constexpr int WAIT_MS = 3000;  /* for which a shard holds a poll */
+constexpr int CALL_MS = 15000; /* the deadline of a poll */
+constexpr int LOOK_MS = 500;   /* between checks for a new leader */
 
-#define PERIOD_MS    30 /* between the polls of a busy shard */
-#define RETRY_MS     25 /* grows with the failures */
-#define RETRY_MS_MAX 250
-#define REFUSED_MS   1000
+constexpr int PERIOD_MS = 30; /* between the polls of a busy shard */
+constexpr int RETRY_MS = 25;  /* grows with the failures */
+constexpr int RETRY_MS_MAX = 250;
+constexpr int REFUSED_MS = 1000;
 
 /* The time in which a shard replies if it has news, besides the round trips. */
-#define NEWS_MS 5
+constexpr int NEWS_MS = 5;
 
 /* How long others wait for a shard that is behind, and when it counts as down.
  */
-#define BEHIND_MS 2000
-#define DOWN_MS   5000
+constexpr int BEHIND_MS = 2000;
+constexpr int DOWN_MS = 5000;
 
-#define QUEUED_MAX 2048u /* a longer queue is not polled */
-#define HOSTS_MAX  4096u
+constexpr unsigned QUEUED_MAX = 2048; /* a longer queue is not polled */
+constexpr unsigned HOSTS_MAX = 4096;
 
 struct feed_host {
     struct hash_link link;

@@ -413,7 +413,7 @@ MUST_CHECK int file_clone(struct file *source,
                           uint64_t *ret_length);
 
 /* The block size reported to applications (st_blksize). */
-#define FILE_BLOCK_SIZE 4096u
+constexpr unsigned FILE_BLOCK_SIZE = 4096;
 
 /* lseek(2) with SEEK_DATA or SEEK_HOLE. As on a local disk, a block with any
  * data is all data. Errors: -ENXIO, and as file_read(). */

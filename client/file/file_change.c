@@ -18,17 +18,17 @@
 #include "client/meta/borrow.h"
 
 /* Number of pending holes at which a file is committed. */
-#define HOLES_MAX 4096u
+constexpr unsigned HOLES_MAX = 4096;
 
 /* The same for preallocated ranges, of which the shard keeps this many. */
-#define PREALLOCATED_MAX 256u
+constexpr unsigned PREALLOCATED_MAX = 256;
 
 /* A cut that may free more bytes than this is not deferred. */
-#define FREED_MAX ((uint64_t)16 << 20)
+constexpr uint64_t FREED_MAX = (uint64_t)16 << 20;
 
 /* Bytes copied by one call where extents cannot be shared, and at a time. */
-#define COPY_MAX   ((uint64_t)64 << 20)
-#define COPY_PIECE ((size_t)1 << 20)
+constexpr uint64_t COPY_MAX = (uint64_t)64 << 20;
+constexpr size_t COPY_PIECE = (size_t)1 << 20;
 
 /* The shard has removed from..to-1 (nothing if they are equal) and returned
  * `attr`. Apply the same change locally. */
@@ -375,7 +375,7 @@ int file_defer_allocate(struct file *file,
 /* -------------------------------------------------------------------- clone */
 
 /* Files of this size are cloned even if that has to wait for write-back. */
-#define ALWAYS_CLONED_SIZE (2u << 20)
+constexpr unsigned ALWAYS_CLONED_SIZE = 2u << 20;
 
 static int copy_bytes(struct file *source,
                       struct file *file,

@@ -39,23 +39,23 @@
 
 /* Attempts of one flush: the file and the session may have changed, and its
  * objects may have been refused. */
-#define ATTEMPTS_MAX 6u
+constexpr unsigned ATTEMPTS_MAX = 6;
 
 /* How often a wait for a flush_lock checks whether its holder has stalled. */
-#define LOCK_POLL_MS 50
+constexpr int LOCK_POLL_MS = 50;
 
 /* Pauses while a shard expires a lost session: twice as long as that takes.
  * They also serve to wait for the map after a file has moved to another shard.
  */
-#define PAUSE_MS  250
-#define PAUSES_MS 30000
+constexpr int PAUSE_MS = 250;
+constexpr int PAUSES_MS = 30000;
 
 /* An fsync waits for the *backlog*, the data of closed files. While fsyncs come
  * at most SYNC_GAP_MS apart, a close commits a backlog that has reached either
  * bound. */
-#define SYNC_GAP_MS       2000
-#define BACKLOG_SIZE_MAX  (768u << 10)
-#define BACKLOG_FILES_MAX 64u
+constexpr int SYNC_GAP_MS = 2000;
+constexpr unsigned BACKLOG_SIZE_MAX = 768u << 10;
+constexpr unsigned BACKLOG_FILES_MAX = 64;
 
 struct flush_load file_add_load(struct file *file, struct flush_load sum)
 {

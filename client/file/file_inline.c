@@ -12,10 +12,10 @@
 #include "client/file/file_order.h"
 #include "client/file/file_view.h"
 
-#define INLINE_SIZE_MAX ((uint64_t)1 << 20)
+constexpr uint64_t INLINE_SIZE_MAX = (uint64_t)1 << 20;
 
 /* After a failure, which may leave orphaned blocks. */
-#define RETRY_MS 10000
+constexpr int RETRY_MS = 10000;
 
 bool file_view_admit_inline(struct file_view *view, bool is_urgent)
 {

@@ -29,21 +29,21 @@
 
 /* A round begins once this fraction of cache_size has been written. With the
  * parity of ec:4+2, that is a quarter of the write memory. */
-#define ROUND_PART 16
+constexpr int ROUND_PART = 16;
 
 /* It also begins once so many closed files are pending, which fill messages.
  * The shards then work while the program does, and not after it. */
-#define ROUND_FILES 256u
+constexpr unsigned ROUND_FILES = 256;
 
 /* Shedding that takes this long renews the loan, for LOAN_MS. */
-#define SLOW_SHED_MS 50
-#define LOAN_MS      10000
+constexpr int SLOW_SHED_MS = 50;
+constexpr int LOAN_MS = 10000;
 
 /* More dirty files than this are not streams, and gain nothing by a loan. */
-#define LOAN_FILES_MAX 64u
+constexpr unsigned LOAN_FILES_MAX = 64;
 
 /* How long to wait for buffers that the network still holds. */
-#define RELEASE_WAIT_MS 1000
+constexpr int RELEASE_WAIT_MS = 1000;
 
 static bool is_round_due(const struct file_store *store)
 {

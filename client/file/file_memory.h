@@ -5,7 +5,7 @@
 #include "client/file/flush_outcome.h"
 
 /* The read cache has this fraction of cache_size, unless it has lent some. */
-#define READ_CACHE_PART 2
+constexpr int READ_CACHE_PART = 2;
 
 /* Count `length` written bytes. Wakes the background writeback if enough have
  * gathered for file_memory_write_behind(). */

@@ -44,14 +44,14 @@
 
 /* One commit has room for this many files of any size; and for more, if they
  * have few bytes. */
-#define FEW_FILES       48u
-#define FEW_SMALL_FILES 192u
-#define FEW_BYTES       (512u << 10)
+constexpr unsigned FEW_FILES = 48;
+constexpr unsigned FEW_SMALL_FILES = 192;
+constexpr unsigned FEW_BYTES = 512u << 10;
 
 /* However long the queue is, a commit can carry half a message of ops from its
  * oldest file on (session_message_limit()). That is enough for this many
  * changes, a deferred commit for each, and those of FEW_FILES. */
-#define FEW_CHANGES 32u
+constexpr unsigned FEW_CHANGES = 32;
 
 static const struct state_machine file_hold_machine = {
     "file_hold",

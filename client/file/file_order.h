@@ -10,7 +10,7 @@
 
 /* Later than any *op position*, which is an index into the sequence of deferred
  * namespace changes: see file_order.c. */
-#define OP_POSITION_NONE UINT64_MAX
+constexpr uint64_t OP_POSITION_NONE = UINT64_MAX;
 
 /* Why a file keeps its shard open (session_order_hold()). */
 enum file_hold_state {

@@ -24,7 +24,7 @@
 #include "client/meta/session_replay.h"
 
 /* How long small writes go inline after a lock has been handed over. */
-#define FILE_HAND_OVER_MS 1000
+constexpr int FILE_HAND_OVER_MS = 1000;
 
 /* ---------------------------------------------------------------- promising */
 

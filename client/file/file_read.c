@@ -14,21 +14,21 @@
  * because most of the chunk might be wasted. It is read from what
  * read-ahead has loaded (fetch_ahead()), or from a chunk from which other
  * small files are read (read_cache_admit()). */
-#define RUN_MIN ((size_t)64 << 10)
+constexpr size_t RUN_MIN = (size_t)64 << 10;
 
 /* A piece of up to this size is cheaper to copy than to add to a view. */
-#define COPIED_MAX ((size_t)8 << 10)
+constexpr size_t COPIED_MAX = (size_t)8 << 10;
 
 /* A hole takes this much of the read-ahead, which bounds the number of extents.
  */
-#define HOLE_COST ((uint64_t)128 << 10)
+constexpr uint64_t HOLE_COST = (uint64_t)128 << 10;
 
 /* A view refers to `zeros` for holes of at least that size, up to so often. */
-#define ZEROS_SIZE ((size_t)64 << 10)
-#define ZEROS_MAX  16u
+constexpr size_t ZEROS_SIZE = (size_t)64 << 10;
+constexpr unsigned ZEROS_MAX = 16;
 
 /* Data may be moved to another object repeatedly while it is being read. */
-#define ATTEMPTS_MAX 8u
+constexpr unsigned ATTEMPTS_MAX = 8;
 
 static const uint8_t zeros[ZEROS_SIZE] = { 0 };
 

@@ -22,21 +22,22 @@
 /* Durable stripes leave the write memory, but their pieces stay until the
  * commit. A file is therefore flushed once it has this many bytes of pieces.
  * That is enough for it to count as a stream. */
-#define FILE_SIZE_MANY ((uint64_t)40 << 20)
+constexpr uint64_t FILE_SIZE_MANY = (uint64_t)40 << 20;
 
 /* While all pieces exceed cache_size or TOTAL_SIZE_MAX, or the journal is
  * crowded, the writers of files with more than a few bytes must flush them. */
-#define TOTAL_SIZE_MAX ((uint64_t)512 << 20)
-#define FILE_SIZE_FEW  ((uint64_t)1 << 20)
+constexpr uint64_t TOTAL_SIZE_MAX = (uint64_t)512 << 20;
+constexpr uint64_t FILE_SIZE_FEW = (uint64_t)1 << 20;
 
 /* What a piece takes beside its bytes. */
-#define PIECE_OVERHEAD 256u
+constexpr unsigned PIECE_OVERHEAD = 256;
 
 /* A file's record is packed for each write, so it is not measured first. It has
  * one name, and its other fields are numbers. */
-#define RECORD_FIELDS_MAX 128u
-#define FIELD_SIZE_MAX    12u
-#define RECORD_SIZE_MAX   (RECORD_FIELDS_MAX * FIELD_SIZE_MAX + NAME_MAX)
+constexpr unsigned RECORD_FIELDS_MAX = 128;
+constexpr unsigned FIELD_SIZE_MAX = 12;
+constexpr unsigned RECORD_SIZE_MAX =
+    RECORD_FIELDS_MAX * FIELD_SIZE_MAX + NAME_MAX;
 
 static void save_basis(const struct file_basis *basis,
                        Gabion__SavedBasis *saved)

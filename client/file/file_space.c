@@ -10,10 +10,10 @@
 #include "client/file/file_view.h"
 
 /* The ranges that a count without RPCs visits. It precedes many reads. */
-#define QUICK_RANGES_MAX 64u
+constexpr unsigned QUICK_RANGES_MAX = 64;
 
 /* Counts of a file that keeps being committed meanwhile. */
-#define ATTEMPTS_MAX 3u
+constexpr unsigned ATTEMPTS_MAX = 3;
 
 /* The file's lock is held, except while the layout is loaded. */
 struct count {

@@ -16,13 +16,13 @@
 #include "client/ledger/ledger.h"
 
 /* Default age at which dirty data is written back. */
-#define WRITEBACK_DEFAULT_MS 1000
+constexpr int WRITEBACK_DEFAULT_MS = 1000;
 
 /* Minimum interval between messages about background failures. */
-#define LOG_PERIOD_MS 10000
+constexpr int LOG_PERIOD_MS = 10000;
 
 /* How long after the last write the ledger returns its free memory. */
-#define TRIM_AFTER_MS 30000
+constexpr int TRIM_AFTER_MS = 30000;
 
 /* Parameters for creating objects of a non-default policy. */
 struct policy_env {

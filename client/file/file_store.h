@@ -18,16 +18,16 @@
 
 /* A bit for the policy of file_store_env(), which is never stored. Blocks are
  * up to LARGE_BLOCK_FACTOR times the cluster's unit, which saves RPCs. */
-#define ENV_LARGE_BLOCKS   (1u << 31)
-#define LARGE_BLOCK_FACTOR 4u
-#define LARGE_STRIPE_MAX   (4u << 20) /* data bytes */
+constexpr unsigned ENV_LARGE_BLOCKS = 1u << 31;
+constexpr unsigned LARGE_BLOCK_FACTOR = 4;
+constexpr unsigned LARGE_STRIPE_MAX = 4u << 20; /* data bytes */
 
 /* Another such bit. The policy has two tiers, and stands for the cold one. Both
  * bits take the place of its period. */
-#define ENV_SPILLED (1u << 30)
+constexpr unsigned ENV_SPILLED = 1u << 30;
 
 /* How often `writeback` runs while data is dirty. */
-#define FILE_STORE_TICK_MS 250
+constexpr int FILE_STORE_TICK_MS = 250;
 
 struct file_store {
     struct file_store_config config REBUILT;

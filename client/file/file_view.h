@@ -14,10 +14,10 @@
 #include "client/file/file_store.h"
 #include "client/file/sync_route.h"
 
-#define FILE_SIZE_MAX ((uint64_t)INT64_MAX)
+constexpr uint64_t FILE_SIZE_MAX = (uint64_t)INT64_MAX;
 
 /* The loading_offset while no thread fetches the layout. */
-#define LOADING_NONE UINT64_MAX
+constexpr uint64_t LOADING_NONE = UINT64_MAX;
 
 /* What is cached of the committed file. */
 enum file_known_state {

@@ -34,19 +34,19 @@
 #include "client/file/file_reserved.h"
 
 /* A longer write is done in pieces; each of them is all or nothing. */
-#define PIECE_MAX ((size_t)1 << 20)
+constexpr size_t PIECE_MAX = (size_t)1 << 20;
 
 /* A file that gets this many bytes between two flushes is a stream. */
-#define STREAM_SIZE_MIN ((uint64_t)32 << 20)
+constexpr uint64_t STREAM_SIZE_MIN = (uint64_t)32 << 20;
 
 /* Numbers of pending extents in a file at which background writeback flushes it
  * immediately (MANY), and at which its writers must flush it (TOO_MANY). */
-#define EXTENTS_MANY     8192u
-#define EXTENTS_TOO_MANY 32768u
+constexpr unsigned EXTENTS_MANY = 8192;
+constexpr unsigned EXTENTS_TOO_MANY = 32768;
 
 /* Results: retry once the layout is loaded; once the file is flushed. */
-#define NEED_LAYOUT 1
-#define NEED_FLUSH  2
+constexpr int NEED_LAYOUT = 1;
+constexpr int NEED_FLUSH = 2;
 
 /* A write of at most PIECE_MAX bytes. */
 struct request {

@@ -8,10 +8,10 @@
 #include "client/file/file_state.h"
 #include "client/file/file_view.h"
 
-#define FLUSH_FILES_MAX 256u
+constexpr unsigned FLUSH_FILES_MAX = 256;
 
 /* A synced or deferred commit of at most this many bytes has them inline. */
-#define FILE_INLINE_WRITE_MAX (64u << 10)
+constexpr unsigned FILE_INLINE_WRITE_MAX = 64u << 10;
 
 /* One file of a batch. All files must belong to the same shard. */
 struct flush_item {

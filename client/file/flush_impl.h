@@ -3,7 +3,7 @@
 
 #include "client/file/flush_batch.h"
 
-#define NO_INDEX UINT32_MAX
+constexpr uint32_t NO_INDEX = UINT32_MAX;
 
 /* An object that a file of the batch wrote to, or the pack. */
 struct flush_object {

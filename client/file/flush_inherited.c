@@ -20,7 +20,7 @@
 #include "client/file/flush_impl.h"
 #include "client/ledger/ledger.h"
 
-#define STEP_SIZE ((uint64_t)1 << 20)
+constexpr uint64_t STEP_SIZE = (uint64_t)1 << 20;
 
 struct copying {
     struct flush *flush;       /* borrowed */

@@ -9,11 +9,11 @@
 #include "client/file/flush_batch.h"
 
 /* Bounds of one commit. */
-#define BATCH_EXTENTS_MAX 16384u
-#define BATCH_INLINE_MAX  (1u << 20)
+constexpr unsigned BATCH_EXTENTS_MAX = 16384;
+constexpr unsigned BATCH_INLINE_MAX = 1u << 20;
 
 /* How often one batch waits for a file that another thread is flushing. */
-#define WAITS_MAX 6u
+constexpr unsigned WAITS_MAX = 6;
 
 /* --------------------------------------------------------- choosing a batch */
 

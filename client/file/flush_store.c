@@ -6,11 +6,11 @@
 #include "client/file/flush_impl.h"
 
 /* Objects up to this size are packed, up to that many bytes together. */
-#define PACK_OBJECT_MAX (256u << 10)
-#define PACK_TOTAL_MAX  (8u << 20)
+constexpr unsigned PACK_OBJECT_MAX = 256u << 10;
+constexpr unsigned PACK_TOTAL_MAX = 8u << 20;
 
 /* Smaller files stay inline even beside a pack. */
-#define SMALL_PACKED_MIN 512u
+constexpr unsigned SMALL_PACKED_MIN = 512;
 
 /* That of the file's present policy, with ordinary blocks; NULL without memory.
  */

@@ -11,15 +11,15 @@
 
 /* A file that other mounts keep changing never yields a consistent layout.
  * After this many attempts, pages of different versions are accepted. */
-#define CHANGES_MAX 8u
+constexpr unsigned CHANGES_MAX = 8;
 
 /* A page for a random access starts at a multiple of this, so that a program
  * that reads backwards does not need a page for every extent. */
-#define PAGE_ALIGN ((uint64_t)256 << 10)
+constexpr uint64_t PAGE_ALIGN = (uint64_t)256 << 10;
 
 /* A layout with more extents or separate ranges is replaced, not extended. */
-#define KEPT_EXTENTS_MAX 524288u
-#define KEPT_RANGES_MAX  16384u
+constexpr unsigned KEPT_EXTENTS_MAX = 524288;
+constexpr unsigned KEPT_RANGES_MAX = 16384;
 
 /* Pages being fetched. */
 struct fetch {

@@ -9,12 +9,12 @@
 #include "client/file/file_view.h"
 
 /* The read-ahead distance starts here, and grows with the bytes read. */
-#define AHEAD_MIN ((uint64_t)2 << 20)
+constexpr uint64_t AHEAD_MIN = (uint64_t)2 << 20;
 
 /* One cursor may use the cache per this many bytes of cache_size. More would
  * evict each other's chunks, and load more at once than the cache can hold. The
  * other cursors read only the bytes that they are asked for. */
-#define CACHE_PER_CURSOR ((uint64_t)8 << 20)
+constexpr uint64_t CACHE_PER_CURSOR = (uint64_t)8 << 20;
 
 void layout_count_page(struct file_store *store, const struct layout *layout)
 {

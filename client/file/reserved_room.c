@@ -9,21 +9,21 @@
 #include "client/file/file_store.h"
 
 /* Less room than for this many objects is short, or this part of the total. */
-#define SHORT_OBJECTS 8u
-#define SHORT_PART    4u
+constexpr unsigned SHORT_OBJECTS = 8;
+constexpr unsigned SHORT_PART = 4;
 
 /* Data that is not stored yet may take this many times its size. */
-#define UNSTORED_FACTOR 2u
+constexpr unsigned UNSTORED_FACTOR = 2;
 
 /* Inline data takes up to ten times its size, and other mounts write too. */
-#define CREDIT_PART 32u
+constexpr unsigned CREDIT_PART = 32;
 
 /* A measurement lasts while others could fill the room at this rate, within
  * limits, and for this many times the duration of its query. */
-#define FILL_PER_MS   (UINT64_C(1) << 20)
-#define LASTS_MS_MIN  250u
-#define LASTS_MS_MAX  10000u
-#define LASTS_QUERIES 100
+constexpr uint64_t FILL_PER_MS = UINT64_C(1) << 20;
+constexpr unsigned LASTS_MS_MIN = 250;
+constexpr unsigned LASTS_MS_MAX = 10000;
+constexpr int LASTS_QUERIES = 100;
 
 /* NULL when out of memory. */
 static const struct log_env *cold_env(struct file_store *store, uint32_t policy)

@@ -12,10 +12,10 @@
 
 /* Short objects may hold this fraction of cache_size, which is a third of the
  * write memory. */
-#define CACHE_PART 8
+constexpr int CACHE_PART = 8;
 
 /* Attempts to store an object while more and more nodes fail. */
-#define CODES_MAX 4u
+constexpr unsigned CODES_MAX = 4;
 
 static bool has_stripe_buffer(const struct short_object *object)
 {

@@ -5,15 +5,15 @@
 
 /* So many inline calls include a packing. Each failed trial multiplies them by
  * four. */
-#define FIRST_TRIAL 22u
-#define FAILED_MAX  5u
+constexpr unsigned FIRST_TRIAL = 22;
+constexpr unsigned FAILED_MAX = 5;
 
-#define OBJECTS_MAX 1024u
+constexpr unsigned OBJECTS_MAX = 1024;
 
 /* In average inline calls. One stall must not end a trial. */
-#define FIRST_CREDIT 8
-#define CREDIT_MAX   32
-#define LOSS_MAX     3
+constexpr int FIRST_CREDIT = 8;
+constexpr int CREDIT_MAX = 32;
+constexpr int LOSS_MAX = 3;
 
 static void note_object(struct sync_route *route, int64_t took_ns)
 {

@@ -11,7 +11,7 @@
 #include "client/ledger/handover_marks.h"
 
 /* Shorter writes are always faster inline. */
-#define SYNC_ROUTE_LENGTH_MIN (48u << 10)
+constexpr unsigned SYNC_ROUTE_LENGTH_MIN = 48u << 10;
 
 /* Zero-initialize. */
 struct sync_route {

@@ -25,20 +25,20 @@
 #include "client/quota/quotas.h"
 
 /* How long to wait for the first node, which may still be booting. */
-#define CONNECT_MS 10000
+constexpr int CONNECT_MS = 10000;
 
 /* A block that takes longer to read is also reconstructed from the others. */
-#define HEDGE_MS 500
+constexpr int HEDGE_MS = 500;
 
 /* Closed files keep their extents and inline data cached. One such file is kept
  * per this many bytes of cache_size: four times its maximum inline size. */
-#define CACHE_PER_IDLE_FILE (4 * (uint64_t)FILE_INLINE_MAX)
+constexpr uint64_t CACHE_PER_IDLE_FILE = 4 * (uint64_t)FILE_INLINE_MAX;
 
 /* Cached names, layouts and results of Inspect may use these fractions of
  * cache_size, in addition to it. */
-#define NAMES_PART     4
-#define LAYOUTS_PART   16u
-#define INSPECTED_PART 8u
+constexpr int NAMES_PART = 4;
+constexpr unsigned LAYOUTS_PART = 16;
+constexpr unsigned INSPECTED_PART = 8;
 
 static int open_rpc(struct client *client, struct errmsg *msg)
 {

@@ -46,8 +46,8 @@ static void check_restored(struct client *client, const struct cluster_map *map)
     }
 }
 
-#define DRAIN_RETRY_MS 1000
-#define SAVED_POLL_MS  50
+constexpr int DRAIN_RETRY_MS = 1000;
+constexpr int SAVED_POLL_MS = 50;
 
 /* Returns the delay until the next check. Data may turn into a deferred op, so
  * it is checked first. */

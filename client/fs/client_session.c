@@ -22,7 +22,7 @@
 #include "client/quota/quotas.h"
 
 /* How long to try each replica, to find out why a session cannot be opened. */
-#define EXPLAIN_MS 1000
+constexpr int EXPLAIN_MS = 1000;
 
 /* session_config.is_open. A command writes files without handles. */
 static bool is_open(void *context, uint64_t ino)

@@ -30,16 +30,16 @@
 
 /* A retained lock is released after this many ticks. Counting ticks instead of
  * reading the clock keeps a pause of the whole process from releasing it. */
-#define RETAINED_TICKS 20u
-#define TICK_MS        50
+constexpr unsigned RETAINED_TICKS = 20;
+constexpr int TICK_MS = 50;
 
 /* How long a request waits for an earlier one that no thread has begun yet: if
  * there very likely is one, and if there may be one. */
-#define LIKELY_MS   1000
-#define POSSIBLE_MS 100
+constexpr int LIKELY_MS = 1000;
+constexpr int POSSIBLE_MS = 100;
 
 /* A request that the kernel has filled is at least this large. */
-#define FULL_REQUEST_SIZE (768u << 10)
+constexpr unsigned FULL_REQUEST_SIZE = 768u << 10;
 
 struct append_lock {
     Gabion__LockFile lock;

@@ -16,10 +16,10 @@
 
 /* The kernel may keep one inode per this many bytes of cache_size, which is
  * more than an inode takes here. */
-#define CACHE_PER_INODE 1024u
+constexpr unsigned CACHE_PER_INODE = 1024;
 
 /* An open waits this long for a refresh, which a stalled read can hold up. */
-#define OPEN_REFRESH_MS 5000
+constexpr int OPEN_REFRESH_MS = 5000;
 
 /* ------------------------------------------------------------------- hooks */
 
@@ -398,9 +398,9 @@ static int keep_pages(const struct fs_caller *caller,
 /* A program stops writing at ENOSPC, but the kernel goes on with every dirty
  * page. Each would retry all the data that is waiting for space, so one refusal
  * also applies to the pages that follow within this time. */
-#define FULL_MS 250
+constexpr int FULL_MS = 250;
 
-#define CONTACT_PAUSE_MS 250
+constexpr int CONTACT_PAUSE_MS = 250;
 
 /* The kernel gives up a page that cannot be written. A crashed process might
  * still have buffered it, so its successor waits for as long as an outage

@@ -4,7 +4,7 @@
 #include "client/fs/fs_impl.h"
 
 /* Attempts at creating a name that other clients keep creating and removing. */
-#define CREATES_MAX 1000u
+constexpr unsigned CREATES_MAX = 1000;
 
 /* A rename_guard_has_name. */
 static bool has_name(void *client,

@@ -7,7 +7,7 @@
 
 #include "client/fs/fs_impl.h"
 
-#define CUT_PAUSE_MS 20
+constexpr int CUT_PAUSE_MS = 20;
 
 /* ------------------------------------------------------------ lock fencing */
 

@@ -15,10 +15,10 @@
 #include "client/fs/fs_impl.h"
 #include "client/inode/inode_name.h"
 
-#define LOG_PERIOD_MS 5000
+constexpr int LOG_PERIOD_MS = 5000;
 
 /* LMDB's lock file is a table with rows of a cache line. */
-#define LMDB_ROW_SIZE 64u
+constexpr unsigned LMDB_ROW_SIZE = 64;
 
 /* Other programs have lock files with LMDB's names too, but leave them empty or
  * write a process id. If the size is unknown, refusing is the safe choice. */

@@ -28,23 +28,23 @@
 #include "client/inode/inode_pages.h"
 #include "client/ledger/ledger_journal.h"
 
-#define OFFSET_DOT    1u
-#define OFFSET_DOTDOT 2u
+constexpr unsigned OFFSET_DOT = 1;
+constexpr unsigned OFFSET_DOTDOT = 2;
 
 /* NFS and SMB servers open a directory, seek, and read about a hundred entries.
  * The first page after a seek is therefore short, and each page that continues
  * another is PAGE_GROWTH times as long. */
-#define PAGE_ENTRIES_MIN 128u
-#define PAGE_GROWTH      4u
+constexpr unsigned PAGE_ENTRIES_MIN = 128;
+constexpr unsigned PAGE_GROWTH = 4;
 
 /* About as many names as a program can examine while the kernel keeps them. */
-#define EXAMINED_MAX (NAME_PAGE_FIRST + NAME_PAGE_MAX)
+constexpr unsigned EXAMINED_MAX = NAME_PAGE_FIRST + NAME_PAGE_MAX;
 
 /* After this wait, a reader sends its own request, which signals can end. */
-#define AHEAD_PATIENCE_MS 2000
+constexpr int AHEAD_PATIENCE_MS = 2000;
 
 /* A handle that is older has been kept, and not just opened for one listing. */
-#define KEPT_MS 10000
+constexpr int KEPT_MS = 10000;
 
 /* The next page of a long listing, which another thread fetches. */
 struct page_ahead {

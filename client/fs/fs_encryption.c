@@ -6,7 +6,7 @@
 #include "client/fs/fs_impl.h"
 
 /* Bounds a walk along cached parents, which concurrent renames may outdate. */
-#define DEPTH_MAX 4096u
+constexpr unsigned DEPTH_MAX = 4096;
 
 static int get_policy(struct client *client,
                       uint64_t directory,

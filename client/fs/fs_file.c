@@ -252,7 +252,7 @@ static int flush_on_close(const struct fs_file *handle, bool has_locks)
 }
 
 /* How long after a flush the kernel may release the handle. See fs_setlk(). */
-#define CLOSING_MS 100
+constexpr int CLOSING_MS = 100;
 
 static void expect_close(struct fs_file *file, int64_t until_ms)
 {

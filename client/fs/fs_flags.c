@@ -7,8 +7,8 @@
 #include "client/fs/fs_impl.h"
 
 /* How long a change of flags is repeated while the inode is leased. */
-#define BUSY_MS       10000
-#define BUSY_PAUSE_MS 20
+constexpr int BUSY_MS = 10000;
+constexpr int BUSY_PAUSE_MS = 20;
 
 /* ------------------------------------------------------------------ checks */
 

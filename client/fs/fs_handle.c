@@ -10,7 +10,7 @@
 #include "client/inode/inode_pages.h"
 #include "client/inode/inode_program.h"
 
-#define LOG_PERIOD_MS 5000
+constexpr int LOG_PERIOD_MS = 5000;
 
 int fs_new_handle(struct client *client,
                   struct inode *inode,

@@ -50,7 +50,7 @@ struct fs_file {
 
 /* The byte that is locked to serialize appends. flock(2) locks cover only the
  * bytes after it. */
-#define FS_APPEND_BYTE 0u
+constexpr unsigned FS_APPEND_BYTE = 0;
 
 #define FS_XATTR_CAPABILITY "security.capability"
 

@@ -11,7 +11,7 @@
 #include "client/fs/fs_impl.h"
 
 /* How long the reply with a name is taken to be on its way to the cache. */
-#define ENTRY_TRANSIT_MS 50
+constexpr int ENTRY_TRANSIT_MS = 50;
 
 static void describe(struct client *client,
                      struct inode *inode,

@@ -11,12 +11,12 @@
 
 /* A lookup whose inode has no name is repeated: at once, and then with pauses
  * for this long, because another thread may be in the middle of removing it. */
-#define QUICK_ATTEMPTS 10u
-#define PATIENCE_MS    5000
-#define PAUSE_MS       10
+constexpr unsigned QUICK_ATTEMPTS = 10;
+constexpr int PATIENCE_MS = 5000;
+constexpr int PAUSE_MS = 10;
 
 /* No path has more names. */
-#define DEPTH_MAX (PATH_MAX / 2u)
+constexpr unsigned DEPTH_MAX = PATH_MAX / 2u;
 
 bool fs_is_dots(const char *name)
 {

@@ -15,7 +15,7 @@
 #include "client/quota/quotas.h"
 
 /* How many files, and how many inodes of deferred ops, the log names. */
-#define NAMED_MAX 100u
+constexpr unsigned NAMED_MAX = 100;
 
 /* ---------------------------------------------------------- what is missing */
 

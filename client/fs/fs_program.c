@@ -8,8 +8,8 @@
 
 /* A mount learns of a program's end a little later than the program's parent. A
  * refusal is therefore checked again for this long. */
-#define RELEASE_MS 250
-#define PAUSE_MS   25
+constexpr int RELEASE_MS = 250;
+constexpr int PAUSE_MS = 25;
 
 /* Errors: -ETXTBSY; those of the RPC */
 static int query(struct client *client,

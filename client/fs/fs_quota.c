@@ -9,8 +9,9 @@
 #include "client/quota/quotas.h"
 
 /* This many xattrs with values of this size never count. */
-#define SMALL_XATTR_SIZE 512u
-#define SMALL_XATTRS     (QUOTA_XATTRS_FREE / (SMALL_XATTR_SIZE + NAME_LENGTH_MAX))
+constexpr unsigned SMALL_XATTR_SIZE = 512;
+constexpr unsigned SMALL_XATTRS =
+    QUOTA_XATTRS_FREE / (SMALL_XATTR_SIZE + NAME_LENGTH_MAX);
 
 int fs_charge_create(struct client *client,
                      const Gabion__Create *body,

@@ -33,7 +33,7 @@ static_assert(RENAME_NOREPLACE == 1 && RENAME_EXCHANGE == 2,
               "metadata.proto's Rename.flags has the bits of renameat2(2)");
 
 /* The position of the replaced inode in the result of a Rename. */
-#define RESULT_VICTIM 3u
+constexpr unsigned RESULT_VICTIM = 3;
 
 struct rename {
     uint32_t thread; /* that makes the call; 0: unknown */

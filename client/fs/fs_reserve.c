@@ -12,10 +12,10 @@
 #include "client/inode/file_meta.h"
 
 /* The nodes learn within this time that a commit has reduced a reservation. */
-#define RELEASE_MS 500
+constexpr int RELEASE_MS = 500;
 
 /* A call waits at most this often for that. */
-#define WAITS_MAX 8u
+constexpr unsigned WAITS_MAX = 8;
 
 /* The holes in the range that are not reserved. */
 static int count_needed(struct fs_file *handle,

@@ -12,12 +12,12 @@
 #include "client/inode/inode_size.h"
 #include "client/quota/quotas.h"
 
-#define NS_PER_S INT64_C(1000000000)
+constexpr int64_t NS_PER_S = 1000000000;
 
 /* The attributes that one SetAttr op changes. Its `valid` has the same bits. */
-#define OP_BITS \
-    (FS_SET_MODE | FS_SET_UID | FS_SET_GID | FS_SET_ATIME | FS_SET_MTIME)
-#define NOW_BITS (FS_SET_ATIME_NOW | FS_SET_MTIME_NOW)
+constexpr unsigned OP_BITS =
+    FS_SET_MODE | FS_SET_UID | FS_SET_GID | FS_SET_ATIME | FS_SET_MTIME;
+constexpr unsigned NOW_BITS = FS_SET_ATIME_NOW | FS_SET_MTIME_NOW;
 
 static_assert(FS_SET_MODE == SET_ATTR_MODE && FS_SET_UID == SET_ATTR_UID &&
                   FS_SET_GID == SET_ATTR_GID &&

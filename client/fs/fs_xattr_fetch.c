@@ -12,7 +12,7 @@
 #include "client/fs/fs_impl.h"
 
 /* Number of entries of a listing that one request considers. */
-#define SIBLINGS_MAX 256u
+constexpr unsigned SIBLINGS_MAX = 256;
 
 struct batch {
     inode_stamp stamp; /* taken before the inodes were chosen */

@@ -18,21 +18,21 @@
 #include "client/inode/inode_use.h"
 
 /* Interval at which access times are sent to the shards. */
-#define SAVE_MS 60000
+constexpr int SAVE_MS = 60000;
 
 /* The same for the files in use while their hot tier is full. That is less than
  * the age at which the shards evict data (tier_scan.c). */
-#define PRESSED_MS 2000
+constexpr int PRESSED_MS = 2000;
 
 /* The least time between two batches. */
-#define PAUSE_MS 20
+constexpr int PAUSE_MS = 20;
 
 /* Maximum number of inodes with an unsaved access time. At half of this they
  * are sent immediately; above it, reads are not recorded. */
-#define READS_MAX 16384u
+constexpr unsigned READS_MAX = 16384;
 
 /* Inodes per op. Other ops wait while it is applied. */
-#define OP_READS_MAX 512u
+constexpr unsigned OP_READS_MAX = 512;
 
 struct atime_writer {
     struct atime_writer_config config REBUILT;
@@ -49,8 +49,8 @@ struct atime_writer {
     struct inode *taken[READS_MAX] TRANSIENT; /* counted: being saved */
 };
 
-#define MIB    (UINT64_C(1) << 20)
-#define DAY_MS (INT64_C(86400) * 1000)
+constexpr uint64_t MIB = UINT64_C(1) << 20;
+constexpr int64_t DAY_MS = INT64_C(86400) * 1000;
 
 /* The latest known access time, from any mount. */
 static int64_t atime_locked(const struct inode *inode)

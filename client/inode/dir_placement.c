@@ -13,13 +13,13 @@
 
 /* How long the size of a shard is used, and how long a query for it may take.
  */
-#define FRESH_MS 10000
-#define QUERY_MS 250
+constexpr int FRESH_MS = 10000;
+constexpr int QUERY_MS = 250;
 
 /* A rotation omits the shards that reply late, and is used under load. */
-#define ROTATION_QUERY_MS 1000
+constexpr int ROTATION_QUERY_MS = 1000;
 
-#define SLOT_BITS 10
+constexpr int SLOT_BITS = 10;
 
 static_assert(METADATA_SLOTS == 1u << SLOT_BITS, "bits of a slot");
 

@@ -19,28 +19,28 @@
 #include "client/meta/session.h"
 
 /* A shard with fewer inodes is never too large. */
-#define DIR_PLACEMENT_SMALL 65536u
+constexpr unsigned DIR_PLACEMENT_SMALL = 65536;
 
 /* Far from the root, a mount leaves a shard at most once per this many new
  * inodes, so that operations across shards stay rare. */
-#define DIR_PLACEMENT_RUN 4096u
+constexpr unsigned DIR_PLACEMENT_RUN = 4096;
 
 /* It may leave once per this many if the new directory is likely to get as many
  * inodes, because its previous sibling did. */
-#define DIR_PLACEMENT_SUBTREE 512u
+constexpr unsigned DIR_PLACEMENT_SUBTREE = 512;
 
 /* That number for a shard that other mounts are filling too. */
-#define DIR_PLACEMENT_CROWDED 32u
+constexpr unsigned DIR_PLACEMENT_CROWDED = 32;
 
 /* After this many new inodes, a mount puts its directories in another slot. */
-#define DIR_PLACEMENT_SLOT_RUN 1024u
+constexpr unsigned DIR_PLACEMENT_SLOT_RUN = 1024;
 
 /* Maximum depth of a parent whose subdirectories are spread; the root has depth
  * 0. The limit is lower for a leased parent, where creating in the same shard
  * is almost free. The first levels are still spread, so that no shard gets
  * everything. */
-#define DIR_SLOT_DEPTH_MAX    2u
-#define DIR_SLOT_DEPTH_LEASED 1u
+constexpr unsigned DIR_SLOT_DEPTH_MAX = 2;
+constexpr unsigned DIR_SLOT_DEPTH_LEASED = 1;
 
 /* What is known of the tree. */
 struct dir_slot_tree {
@@ -60,7 +60,7 @@ unsigned dir_slot(const struct dir_slot_tree *tree,
                   const char *name);
 
 /* Parents whose latest subdirectory is remembered. */
-#define DIR_PLACEMENT_PARENTS 4096u
+constexpr unsigned DIR_PLACEMENT_PARENTS = 4096;
 
 struct dir_placement_parent {
     uint64_t ino HINT;

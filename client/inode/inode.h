@@ -388,7 +388,7 @@ void inode_deferred_done(struct inode_table *table,
 /* ------------------------------------------------------------------ xattrs */
 
 /* Maximum size of an extended attribute value that is cached with the inode. */
-#define INODE_XATTR_VALUE_MAX 4096u
+constexpr unsigned INODE_XATTR_VALUE_MAX = 4096;
 
 /* Look up `name` in the cache. `value` must have room for INODE_XATTR_VALUE_MAX
  * bytes. Returns 0 with the value, -ENODATA if the attribute does not exist, or

@@ -13,20 +13,20 @@
 #include "client/inode/inode.h"
 #include "client/inode/inode_state.h"
 
-#define INODE_HISTORY_SLOTS 16384u
+constexpr unsigned INODE_HISTORY_SLOTS = 16384;
 
 /* See inode_orphan.c. */
-#define INODE_UNCONFIRMED_MAX 1024u
+constexpr unsigned INODE_UNCONFIRMED_MAX = 1024;
 
 /* The kernel starts a cache timeout when the waiting process resumes. On a busy
  * machine that is up to this much later. */
-#define KERNEL_LATE_MS 200
+constexpr int KERNEL_LATE_MS = 200;
 
 struct inode_xattr_entry;
 struct pages_waiter;
 struct pages_worker;
 
-#define INODE_STORES_THREADS_MAX 4u
+constexpr unsigned INODE_STORES_THREADS_MAX = 4;
 
 /* See inode_stores.h. It is reset when the last O_RDWR handle is closed. */
 struct inode_stores {

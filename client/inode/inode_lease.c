@@ -22,13 +22,13 @@
 
 /* The kernel's cache timeout for names, and how long it is 0 after a recall
  * that has followed another within that time. */
-#define NAME_MS      50
-#define CONTENDED_MS 10000
+constexpr int NAME_MS = 50;
+constexpr int CONTENDED_MS = 10000;
 
 /* After a single recall it is 0 for this long. If that recall must wait, this
  * holds in all directories, or the other mount would wait again at each level
  * of its path. */
-#define NO_NAMES_MS 1000
+constexpr int NO_NAMES_MS = 1000;
 
 static const struct inode_term *term_of(const struct inode_table *table,
                                         uint64_t ino)

@@ -16,14 +16,14 @@
 
 /* Forgetting a file drops its cached pages, so files with more are kept.
  * Their inodes are small beside those pages. */
-#define PRUNED_SIZE_MAX (UINT64_C(256) << 10)
+constexpr uint64_t PRUNED_SIZE_MAX = UINT64_C(256) << 10;
 
 /* Inodes are pruned in large batches, because the kernel discards the
  * attributes of new inodes in every reply that was pending during an eviction
  * (evict_ctr in fs/fuse/inode.c). A batch is at most this share of the limit.
  */
-#define BATCH_MAX   4096u
-#define BATCH_SHARE 64u
+constexpr unsigned BATCH_MAX = 4096;
+constexpr unsigned BATCH_SHARE = 64;
 
 bool inode_prune_from_kernel(struct inode_table *table,
                              const uint64_t *inos,

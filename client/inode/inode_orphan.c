@@ -16,7 +16,7 @@
 #include "client/inode/inode_impl.h"
 
 /* How many hash buckets inode_table_list() visits with the lock held. */
-#define LIST_BUCKETS 1024u
+constexpr unsigned LIST_BUCKETS = 1024;
 
 bool inode_is_referenced_locked(const struct inode *inode)
 {

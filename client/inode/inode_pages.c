@@ -12,7 +12,7 @@
 #include "client/inode/inode_pages_impl.h"
 
 /* See inode_pages_are_being_written(). */
-#define WRITING_MS 1000
+constexpr int WRITING_MS = 1000;
 
 bool inode_pages_are_valid_locked(const struct inode *inode)
 {

@@ -27,7 +27,7 @@
 #include "client/inode/inode.h"
 
 /* Longer than the scanner takes to refresh mappings. */
-#define PAGES_REFRESH_MS 5000
+constexpr int PAGES_REFRESH_MS = 5000;
 
 /* The callbacks may block, and are called with no lock held. */
 struct inode_pages_hooks {

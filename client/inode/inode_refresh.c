@@ -41,23 +41,23 @@
 #include "client/inode/inode_pages.h"
 #include "client/inode/inode_pages_impl.h"
 
-#define SCAN_MS 50
+constexpr int SCAN_MS = 50;
 
 /* The pause after a revalidation that has failed or has brought no lease. */
-#define RETRY_MS 500
+constexpr int RETRY_MS = 500;
 
 /* A query interrupts a writer on another mount. If no page is cached, it is
  * needed only for the size, and is made this rarely. */
-#define POLL_MS 1000
+constexpr int POLL_MS = 1000;
 
 /* How many scans leave stale pages alone: see is_due_locked(). */
-#define SCANS_READING 20u
+constexpr unsigned SCANS_READING = 20;
 
 /* The kernel repeats a refused READ within this time. */
-#define REPEAT_MS 500
+constexpr int REPEAT_MS = 500;
 
 /* See inode_pages_drop_last(). */
-#define LAST_PAGE_MS 100
+constexpr int LAST_PAGE_MS = 100;
 
 struct pages_waiter {
     struct pages_waiter *next TRANSIENT;

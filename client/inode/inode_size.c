@@ -37,19 +37,19 @@
 
 /* A cut waits this long for a raise that is on its way to the kernel. One that
  * takes longer has set the size, and waits for a page. */
-#define RAISE_MS 100
+constexpr int RAISE_MS = 100;
 
-#define UNKNOWN UINT64_MAX
+constexpr uint64_t UNKNOWN = UINT64_MAX;
 
 /* How long a READ is taken to be on its way from the kernel, at most. */
-#define TRANSIT_MS 20
+constexpr int TRANSIT_MS = 20;
 
 /* The longest wait for the turn of another READ. */
-#define TURN_MS 1000
+constexpr int TURN_MS = 1000;
 
 /* The longest delay of a write by inode_size_await_lowering(). The kernel may
  * be waiting for the page of that write. */
-#define LOWERING_MS 20
+constexpr int LOWERING_MS = 20;
 
 static const struct state_machine turn_machine = {
     .name = "short_read",

@@ -4,9 +4,9 @@
 
 #include "client/inode/inode_impl.h"
 
-#define TO       STATE_BIT
-#define TO_OWNED (TO(OWN_BY_DIRECTORY) | TO(OWN_BY_FILE_LEASE))
-#define TO_ENDED (TO(OWN_NONE) | TO(OWN_DRAINING))
+#define TO STATE_BIT
+constexpr uint32_t TO_OWNED = TO(OWN_BY_DIRECTORY) | TO(OWN_BY_FILE_LEASE);
+constexpr uint32_t TO_ENDED = TO(OWN_NONE) | TO(OWN_DRAINING);
 
 const struct state_machine inode_attr_machine = {
     "inode_attr",

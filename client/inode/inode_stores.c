@@ -12,17 +12,17 @@
 /* A database may call fstat(2) in each transaction. After this many checks, a
  * thread that uses the file itself spends at most 1/CHECK_SHARE of its time on
  * them, and has the pages of its own mapping dropped once in MAPPED_NS. */
-#define FREE_CHECKS 64u
-#define CHECK_SHARE 100
-#define MAPPED_NS   INT64_C(1000000000)
+constexpr unsigned FREE_CHECKS = 64;
+constexpr int CHECK_SHARE = 100;
+constexpr int64_t MAPPED_NS = 1000000000;
 
 /* A copy of a sparse file seeks for each hole. It spends at most 1/SEARCH_SHARE
  * of its time on searching all processes for mappings, averaged over
  * SEARCH_BURST_NS. The first searches are free, because on an overloaded
  * machine a single one can use that up. */
-#define FREE_SEARCHES   16u
-#define SEARCH_SHARE    10
-#define SEARCH_BURST_NS INT64_C(5000000000)
+constexpr unsigned FREE_SEARCHES = 16;
+constexpr int SEARCH_SHARE = 10;
+constexpr int64_t SEARCH_BURST_NS = 5000000000;
 
 static bool are_possible_locked(const struct inode_pages *pages)
 {

@@ -6,17 +6,17 @@
 
 #include "client/inode/inode_impl.h"
 
-#define N_VISITS 3u
+constexpr unsigned N_VISITS = 3;
 
 /* Between two visits, at least and at most. */
-#define VISIT_S_MIN 5u
-#define VISIT_S_MAX 3600u
+constexpr unsigned VISIT_S_MIN = 5;
+constexpr unsigned VISIT_S_MAX = 3600;
 
 /* Reads that the kernel or several threads send ahead arrive out of order. */
-#define STRIDE_MAX (UINT64_C(64) << 20)
+constexpr uint64_t STRIDE_MAX = UINT64_C(64) << 20;
 
-#define HELD_S   30u
-#define RETURN_S 3600u
+constexpr unsigned HELD_S = 30;
+constexpr unsigned RETURN_S = 3600;
 
 /* Never 0. */
 static uint32_t now_s(void)

@@ -15,8 +15,8 @@
 
 /* Limits on the bytes of all values of an inode, and on the number of entries
  * unless they are complete. */
-#define VALUES_SIZE_MAX ((size_t)3 * INODE_XATTR_VALUE_MAX)
-#define ENTRIES_MAX     16u
+constexpr size_t VALUES_SIZE_MAX = (size_t)3 * INODE_XATTR_VALUE_MAX;
+constexpr unsigned ENTRIES_MAX = 16;
 
 enum entry_state {
     ENTRY_ABSENT, /* a cached ENODATA */

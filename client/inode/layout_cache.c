@@ -19,39 +19,39 @@
 
 /* Approximate memory of a layout besides its encoded size, and of one that has
  * not arrived yet. */
-#define LAYOUT_SIZE    640u
-#define REQUESTED_SIZE 8192u
+constexpr unsigned LAYOUT_SIZE = 640;
+constexpr unsigned REQUESTED_SIZE = 8192;
 
 /* For how long after its request a reader waits for a prefetched layout. */
-#define AWAIT_MS 500
+constexpr int AWAIT_MS = 500;
 
 /* Slots for the files that have left the cache. */
-#define TAKEN_MAX 1024u
+constexpr unsigned TAKEN_MAX = 1024;
 
 /* A prefetched layout costs one credit. One that is used earns CREDIT_USED.
  * While the cache has room, an unused one may still be used later, so each
  * request also earns CREDIT_REQUEST. That many layouts hardly slow a request.
  * Each millisecond of the round trip adds as much to the initial credit. */
-#define CREDIT_MAX     512u
-#define CREDIT_USED    3u
-#define CREDIT_REQUEST 16u
+constexpr unsigned CREDIT_MAX = 512;
+constexpr unsigned CREDIT_USED = 3;
+constexpr unsigned CREDIT_REQUEST = 16;
 
 /* The files of a tree that one request considers. */
-#define CANDIDATES_MAX 512u
-#define BATCHES_MAX    (CANDIDATES_MAX / LAYOUTS_ALSO_MAX)
+constexpr unsigned CANDIDATES_MAX = 512;
+constexpr unsigned BATCHES_MAX = CANDIDATES_MAX / LAYOUTS_ALSO_MAX;
 
 /* A read of the next file of the plan raises the *streak* by STREAK_NEXT, and
  * one within a reply's length by one. Any other halves it. From STREAK_MIN on,
  * the order counts as predicted. */
-#define STREAK_NEXT 3u
-#define STREAK_MIN  6u
-#define STREAK_MAX  32u
+constexpr unsigned STREAK_NEXT = 3;
+constexpr unsigned STREAK_MIN = 6;
+constexpr unsigned STREAK_MAX = 32;
 
 /* The data of at most this many files is then read ahead. */
-#define EXPECTED_MAX 320u
+constexpr unsigned EXPECTED_MAX = 320;
 
 /* The read of a renamed file pays for the prefetching at this many renames. */
-#define RENAMES_PER_READ 16u
+constexpr unsigned RENAMES_PER_READ = 16;
 
 struct entry {
     struct hash_link link;

@@ -15,14 +15,14 @@
 
 /* How long a shard holds a renewal request, which must be shorter than the RPC
  * timeout for an unresponsive node; and the delay after a failure. */
-#define AWAIT_MS 700
-#define RETRY_MS 250
+constexpr int AWAIT_MS = 700;
+constexpr int RETRY_MS = 250;
 
 /* Safety margin at the end of a term, for clock drift. */
-#define DRIFT_MS 30
+constexpr int DRIFT_MS = 30;
 
 /* See lease_renewer_op_abandoned(). */
-#define RECALL_ALL_MS 60000
+constexpr int RECALL_ALL_MS = 60000;
 
 /* What the shard has recorded about the session. */
 enum state {

@@ -21,7 +21,7 @@
 #include "client/meta/session.h"
 
 /* Longer than the kernel may cache anything under a lease. */
-#define LEASE_RENEWER_IDLE_MS 10000
+constexpr int LEASE_RENEWER_IDLE_MS = 10000;
 
 struct lease_renewer;
 

@@ -11,8 +11,8 @@
 #include "client/inode/inode_name.h"
 
 /* How long a file is still reported after its close; if it is shared. */
-#define CLOSED_MS 60000
-#define SHARED_MS 3600000
+constexpr int CLOSED_MS = 60000;
+constexpr int SHARED_MS = 3600000;
 
 void mapped_files_init(struct mapped_files *mapped)
 {

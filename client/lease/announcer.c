@@ -13,21 +13,21 @@
 
 /* The period of write-backs, as a multiple of their duration, and its limits.
  */
-#define PERIOD_FACTOR 10
-#define PERIOD_MS_MIN 20
-#define PERIOD_MS_MAX 400
+constexpr int PERIOD_FACTOR = 10;
+constexpr int PERIOD_MS_MIN = 20;
+constexpr int PERIOD_MS_MAX = 400;
 
 /* This many changes are a burst, which waits for the longest period. A program
  * would otherwise wait for the commits of files that it is working on. */
-#define BURST_CHANGES 16u
+constexpr unsigned BURST_CHANGES = 16;
 
 /* The shortest period for open files, whose stripes a commit cuts short. */
-#define OPEN_PERIOD_MS 100
+constexpr int OPEN_PERIOD_MS = 100;
 
 /* How long a change waits for a release after a flush, and for a close that is
  * in flight. */
-#define RELEASE_MS 20
-#define SENDING_MS 5000
+constexpr int RELEASE_MS = 20;
+constexpr int SENDING_MS = 5000;
 
 static bool is_needed(const struct announcer *announcer)
 {

@@ -7,7 +7,7 @@
 
 #include "client/lease/leases.h"
 
-#define ANNOUNCER_FLUSHES 64u
+constexpr unsigned ANNOUNCER_FLUSHES = 64;
 
 /* Zero it. All functions may be called without announcer_start(). */
 struct announcer {

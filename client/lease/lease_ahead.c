@@ -10,22 +10,22 @@
 #include "client/lease/leases_internal.h"
 
 /* Nothing is leased ahead while a shard has granted this many leases. */
-#define LEASES_MAX 65536u
+constexpr unsigned LEASES_MAX = 65536;
 
 /* Number of inodes that one request considers. */
-#define CANDIDATES_MAX 1024u
+constexpr unsigned CANDIDATES_MAX = 1024;
 
 /* Siblings that one credit pays for in a leased directory, where other mounts
  * are unlikely to want them. A program that follows another order than the
  * listing's, as `mv *` does, uses few of them soon. */
-#define PER_CREDIT_LEASED 8u
+constexpr unsigned PER_CREDIT_LEASED = 8;
 
 /* A walk must reach the directories before their leases are idle. Where the
  * nodes are far, a round trip costs more than a message of wasted leases. */
-#define DIRECTORIES_MAX 64
+constexpr int DIRECTORIES_MAX = 64;
 
 /* An rmdir is a sign of a recursive removal. */
-#define CREDIT_RMDIR 16
+constexpr int CREDIT_RMDIR = 16;
 
 size_t lease_ahead_add_credit(struct leases *leases,
                               enum lease_kind kind,

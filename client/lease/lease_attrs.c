@@ -10,7 +10,7 @@
 #include "client/lease/leases_internal.h"
 
 /* An inode with this many xattrs is left to the shard, which has the limit. */
-#define XATTRS_MANY 128u
+constexpr unsigned XATTRS_MANY = 128;
 
 /* --------------------------------------------------------------- attributes */
 

@@ -13,7 +13,7 @@
 #include "client/lease/leases_internal.h"
 
 /* Each file with covered locks can delay a recall by one op. */
-#define COVERED_MAX 64u
+constexpr unsigned COVERED_MAX = 64;
 
 /* ----------------------------------------------------------------- covering */
 

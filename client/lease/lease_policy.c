@@ -13,44 +13,44 @@
 #include "client/lease/leases_internal.h"
 
 /* Changes belong to one run while they are less than this apart. */
-#define RUN_MS 2000
+constexpr int RUN_MS = 2000;
 
 /* The change of a run at which the lease is taken. The runs of files span all
  * files. Other mounts need the mounted directory for every path. */
-#define RUN_MIN     2u
-#define RUN_FILES   3u
-#define RUN_ROOT    16u
-#define RUN_ROOT_MS 250
+constexpr unsigned RUN_MIN = 2;
+constexpr unsigned RUN_FILES = 3;
+constexpr unsigned RUN_ROOT = 16;
+constexpr int RUN_ROOT_MS = 250;
 
 /* A longer run of files is probably a walk, as by chmod -R. Each directory
  * whose attributes the shard had to change would then cost a flush. */
-#define RUN_TREE 16u
+constexpr unsigned RUN_TREE = 16;
 
 /* The changes that make a turn useful; and how many changes do without the
  * lease otherwise, which doubles with each failure. */
-#define USEFUL_CHANGES 4u
-#define SKIPS_MIN      2u
-#define SKIPS_MAX      64u
+constexpr unsigned USEFUL_CHANGES = 4;
+constexpr unsigned SKIPS_MIN = 2;
+constexpr unsigned SKIPS_MAX = 64;
 
 /* Changes of the credit for taking leases ahead. */
-#define CREDIT_USED  2
-#define CREDIT_RESET (-(int)LEASE_REQUEST_MAX)
+constexpr int CREDIT_USED = 2;
+constexpr int CREDIT_RESET = -(int)LEASE_REQUEST_MAX;
 
 /* An inode is contended for this long after a recall or a failure. */
-#define CONTENDED_MS 10000
+constexpr int CONTENDED_MS = 10000;
 
 /* After a query of a contended file, a mount leases all of it for this long.
  * Writers that also read get further in turns than by recalling each other. */
-#define READING_MS 250
+constexpr int READING_MS = 250;
 
 /* A shard that refuses a range lease this often in the mount's own turn grants
  * none, as while slots move; and the pause before another wait for a turn. */
-#define REFUSALS_MAX  3u
-#define TURN_PAUSE_MS 10
+constexpr unsigned REFUSALS_MAX = 3;
+constexpr int TURN_PAUSE_MS = 10;
 
 /* Number of slots in which an inode's record may be. Directories that a program
  * changes in turn must not evict each other. */
-#define HISTORY_WAYS 4u
+constexpr unsigned HISTORY_WAYS = 4;
 
 /* The lease of a file's locks has a record of its own. */
 #define LOCKS_OF(ino) ((ino) | UINT64_C(1) << 63)

@@ -36,11 +36,11 @@
 #include "client/lease/leases_internal.h"
 
 /* Interval between checks for idle leases, while there can be any. */
-#define TRIM_MS 250
+constexpr int TRIM_MS = 250;
 
 /* How long a return waits for the writes in progress. A slower one commits its
  * own data. */
-#define WRITES_MS 250
+constexpr int WRITES_MS = 250;
 
 /* ---------------------------------------------------------------- returning */
 

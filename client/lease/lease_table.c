@@ -19,33 +19,33 @@
 
 /* A turn ends early when the mount pauses for as long as it took to get the
  * lease, within these bounds. */
-#define PAUSE_MS     10
-#define PAUSE_MAX_MS 30
+constexpr int PAUSE_MS = 10;
+constexpr int PAUSE_MAX_MS = 30;
 
 /* The first call under a lease of locks must fetch what the previous holder has
  * written. If replies are slow, that would count as a pause or use up the turn.
  * Both thus last a multiple of the time that it took to get such a lease. */
-#define LOCKS_PAUSE_FACTOR 2
-#define LOCKS_TURN_FACTOR  3
-#define TAKE_MAX_MS        100
+constexpr int LOCKS_PAUSE_FACTOR = 2;
+constexpr int LOCKS_TURN_FACTOR = 3;
+constexpr int TAKE_MAX_MS = 100;
 
 /* A lease is returned when it has not been used for this long, so that a mount
  * that dies blocks little. The leases of directories also keep the cache of
  * their files valid, so they stay longer while the mount uses any lease. */
-#define IDLE_BRIEF_MS     2500
-#define IDLE_MOUNT_MS     10000
-#define IDLE_DIRECTORY_MS 30000
+constexpr int IDLE_BRIEF_MS = 2500;
+constexpr int IDLE_MOUNT_MS = 10000;
+constexpr int IDLE_DIRECTORY_MS = 30000;
 
 /* Leases that are this close to being idle go with one that is, and directories
  * that have not been used for this long go with a recalled lease. */
-#define SLACK_MS 1000
+constexpr int SLACK_MS = 1000;
 
 /* A mount that enters a new directory is probably following this one, as a
  * recursive watcher does. For this long, new directories need no such slack. */
-#define FOLLOWED_MS 10000
+constexpr int FOLLOWED_MS = 10000;
 
 /* Number of leases, of all shards, that one batch considers. */
-#define SCAN_MAX 8192u
+constexpr unsigned SCAN_MAX = 8192;
 
 enum state {
     NONE,
@@ -55,8 +55,9 @@ enum state {
     RETURNING
 };
 
-#define SETTLED (STATE_BIT(NONE) | STATE_BIT(HELD) | STATE_BIT(RECALLED))
-#define BUSY    (STATE_BIT(TAKING) | STATE_BIT(RETURNING))
+constexpr uint32_t SETTLED =
+    STATE_BIT(NONE) | STATE_BIT(HELD) | STATE_BIT(RECALLED);
+constexpr uint32_t BUSY = STATE_BIT(TAKING) | STATE_BIT(RETURNING);
 
 static const struct state_machine machine = {
     "lease",

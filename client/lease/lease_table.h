@@ -100,7 +100,7 @@ void lease_table_recall(struct lease_table *table,
                         uint32_t turn_ms);
 
 /* The range leases of one file. The last one must be for the whole file. */
-#define LEASE_RANGES_MAX 64u
+constexpr unsigned LEASE_RANGES_MAX = 64;
 
 /* Add a range lease of the session to a lease that is being taken. Errors:
  * -ENOMEM */
@@ -132,7 +132,7 @@ bool lease_table_begin_write(struct lease_table *table,
                              struct byte_set bytes);
 void lease_table_end_write(struct lease_table *table, uint64_t ino);
 
-#define LEASE_BATCH_MAX 1024u
+constexpr unsigned LEASE_BATCH_MAX = 1024;
 
 /* Leases of one shard, which the caller must return and settle. */
 struct lease_batch {

@@ -19,25 +19,25 @@
  * shard applies while the program goes on, so its next flush has little to wait
  * for. A short burst is faster without a round, so the first needs OPS_BURST,
  * unless the nodes are far. */
-#define OPS_MANY  512u
-#define OPS_BURST 2048u
+constexpr unsigned OPS_MANY = 512;
+constexpr unsigned OPS_BURST = 2048;
 
 /* Such a round is *partial*: it leaves out this many of the latest ops, and the
  * files that have been written since. Programs are still working on those, and
  * a rename of one would wait for the whole round and for a commit of its own.
  */
-#define OPS_RECENT 32u
+constexpr unsigned OPS_RECENT = 32;
 
 /* The polling interval while there are deferred ops. */
-#define TICK_MS 250
+constexpr int TICK_MS = 250;
 
 /* How long a thread waits for a round if shards are unreachable or it needs
  * only one shard; and how often it checks that. */
-#define PATIENCE_MS 500
-#define LOOK_MS     50
+constexpr int PATIENCE_MS = 500;
+constexpr int LOOK_MS = 50;
 
 /* Interval between fallback flushes. */
-#define FALLBACK_MS 1000
+constexpr int FALLBACK_MS = 1000;
 
 struct round {
     uint32_t shard; /* UINT32_MAX: all */

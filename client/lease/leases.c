@@ -14,10 +14,10 @@
 #include "client/meta/session_promise.h"
 
 /* Minimum interval between messages about rejected ops. */
-#define REFUSALS_MS 1000
+constexpr int REFUSALS_MS = 1000;
 
 /* How often a wait for local changes checks whether they have stalled. */
-#define STALL_POLL_MS 50
+constexpr int STALL_POLL_MS = 50;
 
 /* ---------------------------------------------------------------- flushing */
 

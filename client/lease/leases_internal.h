@@ -13,7 +13,7 @@
 #include "client/meta/session_order.h"
 
 /* Size of the table of recently changed or recalled inodes. */
-#define LEASE_HISTORY_SLOTS 256u
+constexpr unsigned LEASE_HISTORY_SLOTS = 256;
 
 /* See lease_policy.c. */
 struct lease_history {
@@ -29,10 +29,10 @@ struct lease_history {
 };
 
 /* How long a call waits for another request of this mount for the inode. */
-#define LEASE_SETTLE_MS 1000
+constexpr int LEASE_SETTLE_MS = 1000;
 
 /* Maximum number of leases that one message takes. */
-#define LEASE_REQUEST_MAX 256u
+constexpr unsigned LEASE_REQUEST_MAX = 256;
 
 /* The thread that returns the leases that one shard has recalled. */
 struct lease_returner {

@@ -4,7 +4,7 @@
 #include <sys/param.h>
 
 /* A block of this size is worth a lease of its own. */
-#define LONG_BLOCK ((uint64_t)1 << 20)
+constexpr uint64_t LONG_BLOCK = (uint64_t)1 << 20;
 
 static void begin_block(struct write_pattern *pattern, uint64_t first)
 {

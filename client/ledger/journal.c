@@ -14,23 +14,23 @@
 #include "client/ledger/ledger_changes.h"
 #include "client/ledger/ledger_impl.h"
 
-#define SEGMENT_SIZE ((size_t)4 << 20)
+constexpr size_t SEGMENT_SIZE = (size_t)4 << 20;
 
 /* More than the largest deferred op. */
-#define PROMISE_ROOM ((size_t)128 << 10)
+constexpr size_t PROMISE_ROOM = (size_t)128 << 10;
 
-#define CROWDED_SIZE (SPOOL_SIZE_MAX / 2)
+constexpr size_t CROWDED_SIZE = SPOOL_SIZE_MAX / 2;
 
 /* A free file is kept this long for its reuse. */
-#define UNUSED_MS 3000
+constexpr int UNUSED_MS = 3000;
 
 /* Writing less than this costs a sync little more than ledger_shrink_journal().
  */
-#define SHRINK_SIZE_MIN ((size_t)32 << 20)
+constexpr size_t SHRINK_SIZE_MIN = (size_t)32 << 20;
 
 /* The worker's period while records arrive, and a while after that. */
-#define BUSY_TICK_MS 100
-#define IDLE_TICK_MS 1000
+constexpr int BUSY_TICK_MS = 100;
+constexpr int IDLE_TICK_MS = 1000;
 
 static bool is_complete(const struct journal *journal)
 {

@@ -21,11 +21,11 @@
 
 #define CONTROL_NAME "control"
 
-#define MAGIC        UINT64_C(0x314e524a4c424147) /* "GABLJRN1" */
-#define MAGIC_FORMAT UINT64_C(0xff00000000000000) /* its last character */
+constexpr uint64_t MAGIC = 0x314e524a4c424147;        /* "GABLJRN1" */
+constexpr uint64_t MAGIC_FORMAT = 0xff00000000000000; /* its last character */
 
-#define ABOUT_OFFSET   512u
-#define ABOUT_SIZE_MAX (4 * (size_t)PATH_MAX)
+constexpr unsigned ABOUT_OFFSET = 512;
+constexpr size_t ABOUT_SIZE_MAX = 4 * (size_t)PATH_MAX;
 
 /* The bytes of `control` that are locked. */
 enum lock_byte {

@@ -28,7 +28,7 @@
 #include "client/ledger/ledger_journal.h"
 #include "client/ledger/spool.h"
 
-#define JOURNAL_ALIGNMENT 8u /* of entries */
+constexpr unsigned JOURNAL_ALIGNMENT = 8; /* of entries */
 
 struct segment_header {
     uint64_t sequence;

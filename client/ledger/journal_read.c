@@ -12,7 +12,7 @@
 #include "client/ledger/ledger_impl.h"
 
 /* A result: what follows has not reached the disk. */
-#define AT_END 1
+constexpr int AT_END = 1;
 
 struct segment {
     const struct spool_file *file; /* borrowed; NULL: there is none */

@@ -18,18 +18,18 @@
 #include "client/ledger/ledger_impl.h"
 
 /* The file grows in steps of this size. It is sparse. */
-#define GROWTH ((size_t)1 << 20)
+constexpr size_t GROWTH = (size_t)1 << 20;
 
-#define BUFFER_ZEROS 64u
+constexpr unsigned BUFFER_ZEROS = 64;
 
-#define PAGE_SIZE_MIN 4096u
+constexpr unsigned PAGE_SIZE_MIN = 4096;
 
 /* While free slots have more memory, the ledger takes none without returning as
  * much. Otherwise each size class would keep its own peak. */
-#define SPARE_SIZE_MAX ((size_t)64 << 20)
+constexpr size_t SPARE_SIZE_MAX = (size_t)64 << 20;
 
 /* The mapping takes this fraction of an address space that has a limit. */
-#define ADDRESS_PART 4u
+constexpr unsigned ADDRESS_PART = 4;
 
 [[noreturn]] void ledger_out_of_memory(void)
 {

@@ -100,7 +100,7 @@ void ledger_put(struct ledger *ledger,
                 const ProtobufCMessage *message);
 
 /* Store up to LEDGER_PUT_MAX records, so that a crash leaves all or none. */
-#define LEDGER_PUT_MAX 3u
+constexpr unsigned LEDGER_PUT_MAX = 3;
 void ledger_put_all(struct ledger *ledger,
                     const struct ledger_record *records,
                     size_t n);

@@ -8,7 +8,7 @@
 
 #include "client/ledger/ledger_impl.h"
 
-#define CAPACITY_MIN 64u
+constexpr unsigned CAPACITY_MIN = 64;
 
 DEFINE_ORDER(by_number, struct change_pin, pin, pin->number);
 

@@ -25,18 +25,18 @@
 
 #include "client/ledger/ledger.h"
 
-#define LEDGER_MAGIC    UINT64_C(0x324744454c424147) /* "GABLEDG2" */
-#define LEDGER_SIZE_MAX ((size_t)16 << 30)           /* of address space */
+constexpr uint64_t LEDGER_MAGIC = 0x324744454c424147; /* "GABLEDG2" */
+constexpr size_t LEDGER_SIZE_MAX = (size_t)16 << 30;  /* of address space */
 
-#define LEDGER_CHECK_BITS 24u
-#define LEDGER_VALUE_MAX  (UINT64_MAX >> LEDGER_CHECK_BITS)
+constexpr unsigned LEDGER_CHECK_BITS = 24;
+constexpr uint64_t LEDGER_VALUE_MAX = UINT64_MAX >> LEDGER_CHECK_BITS;
 
-#define LEDGER_N_CLASSES 93u /* from 128 bytes to 1 GiB */
-#define LEDGER_ALIGNMENT 32u /* of slots */
+constexpr unsigned LEDGER_N_CLASSES = 93; /* from 128 bytes to 1 GiB */
+constexpr unsigned LEDGER_ALIGNMENT = 32; /* of slots */
 
 /* Each table has an index of its own, so that the small ones that every call
  * uses stay in the processor's cache. */
-#define LEDGER_N_INDEXES 32u
+constexpr unsigned LEDGER_N_INDEXES = 32;
 
 typedef _Atomic uint64_t ledger_word;
 

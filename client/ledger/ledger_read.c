@@ -81,7 +81,7 @@ static size_t add_slot(struct ledger *ledger,
 }
 
 /* How much is searched for intact records if the header is not. */
-#define SEARCH_SIZE_MAX ((size_t)256 << 20)
+constexpr size_t SEARCH_SIZE_MAX = (size_t)256 << 20;
 
 static void verify(struct ledger *ledger)
 {

@@ -19,14 +19,14 @@
 #include "client/ledger/journal_dir.h"
 
 /* Stripes leave this much of the bound to the segments. */
-#define LOG_RESERVE (SPOOL_SIZE_MAX / 8)
+constexpr size_t LOG_RESERVE = SPOOL_SIZE_MAX / 8;
 
 /* Linux writes a file back once it has been dirty for 30 s, by default. */
-#define AGE_MAX_MS 20000
+constexpr int AGE_MAX_MS = 20000;
 
-#define RETRY_MS 1000
+constexpr int RETRY_MS = 1000;
 
-#define NAME_SIZE 32u
+constexpr unsigned NAME_SIZE = 32;
 
 TAILQ_HEAD(spool_list, spool_file);
 

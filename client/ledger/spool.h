@@ -19,7 +19,7 @@
 #include "client/ledger/handover_marks.h"
 
 /* The bound on all files of a journal. */
-#define SPOOL_SIZE_MAX ((size_t)1 << 30)
+constexpr size_t SPOOL_SIZE_MAX = (size_t)1 << 30;
 
 enum spool_kind {
     SPOOL_LOG,

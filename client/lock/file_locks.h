@@ -21,9 +21,11 @@
 #include "client/meta/meta_client.h"
 #include "client/meta/session.h"
 
-#define FILE_LOCK_NONE      0u
-#define FILE_LOCK_SHARED    1u
-#define FILE_LOCK_EXCLUSIVE 2u
+enum : unsigned {
+    FILE_LOCK_NONE = 0,
+    FILE_LOCK_SHARED = 1,
+    FILE_LOCK_EXCLUSIVE = 2,
+};
 
 struct file_locks;
 
@@ -196,12 +198,12 @@ bool file_locks_is_fenced(struct file_locks *locks, const Gabion__Op *op);
  * NAME-shm (UNIX_SHM_BASE and UNIX_SHM_DMS in its os_unix.c). Transactions lock
  * the bytes from the first to just before the second. Each process locks the
  * second for as long as it uses the index. */
-#define WAL_TRANSACTION_BYTE 120u
-#define WAL_PRESENCE_BYTE    128u
+constexpr unsigned WAL_TRANSACTION_BYTE = 120;
+constexpr unsigned WAL_PRESENCE_BYTE = 128;
 
 /* Each process that uses an LMDB database locks this byte of its lock file
  * (mdb_env_excl_lock() in mdb.c). */
-#define LMDB_PRESENCE_BYTE 0u
+constexpr unsigned LMDB_PRESENCE_BYTE = 0;
 
 /* Record that the owner of `lock`, which covers the presence byte and has been
  * granted, is *admitted*: no other mount uses the database. */

@@ -58,7 +58,7 @@ struct lock_run {
     bool has_waited HINT; /* the last grant came from the queue */
 };
 
-#define LOCK_RUNS 64u
+constexpr unsigned LOCK_RUNS = 64;
 
 /* See lost_locks.c. */
 struct lost_lock {

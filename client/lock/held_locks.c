@@ -11,7 +11,7 @@
 #include "client/lock/lock_handover.h"
 
 /* Delay before a failed release is retried. */
-#define OWED_PAUSE_MS 1000
+constexpr int OWED_PAUSE_MS = 1000;
 
 struct held *held_first(const struct file_locks *locks, uint64_t ino)
 {

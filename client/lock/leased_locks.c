@@ -41,26 +41,26 @@
 #include "client/lock/file_locks_internal.h"
 
 /* Maximum number of leased files. */
-#define LEASED_FILES_MAX 1024u
+constexpr unsigned LEASED_FILES_MAX = 1024;
 
 /* A file with this many ranges leaves its locks to the shard, which enforces
  * the limit. The shard must always accept those that the mount has granted. It
  * keeps 4,096 rows for a file, including the lease and the requests that wait.
  */
-#define LEASED_RANGES_MAX 1024u
+constexpr unsigned LEASED_RANGES_MAX = 1024;
 
 /* A lease is given up after one to two times this long without a lock. */
-#define UNUSED_MS 3750
+constexpr int UNUSED_MS = 3750;
 
 /* How long a recall waits for a moment without locks, in which the lease can
  * pass directly to the next mount; and how long if mounts take turns. */
-#define DRAIN_MS          10
-#define DRAIN_IN_TURNS_MS 50
+constexpr int DRAIN_MS = 10;
+constexpr int DRAIN_IN_TURNS_MS = 50;
 
 /* Mounts take turns at a file once one has had this many grants, less than
  * RUN_MS apart. */
-#define RUN_FOR_TURNS 8u
-#define RUN_MS        1000
+constexpr unsigned RUN_FOR_TURNS = 8;
+constexpr int RUN_MS = 1000;
 
 static const struct state_machine machine = {
     "lock_lease",

@@ -12,19 +12,19 @@
 #include "client/lock/file_locks_internal.h"
 
 /* Interval between checks for cancelled waits. */
-#define TICK_MS 50
+constexpr int TICK_MS = 50;
 
 /* Delay between attempts that nothing would wake. It doubles up to the maximum.
  */
-#define PAUSE_MS_MIN 2
-#define PAUSE_MS_MAX 250
+constexpr int PAUSE_MS_MIN = 2;
+constexpr int PAUSE_MS_MAX = 250;
 
 /* A request can lose its place unnoticed, as with the lost reply to a
  * TakeLease. */
-#define RECHECK_MS 5000
+constexpr int RECHECK_MS = 5000;
 
 /* Maximum length of a wait chain in deadlock detection, as in Linux. */
-#define DEADLOCK_DEPTH_MAX 10u
+constexpr unsigned DEADLOCK_DEPTH_MAX = 10;
 
 void lock_waits_pause_locked(struct file_locks *locks)
 {

@@ -22,7 +22,7 @@
 
 /* How long a change waits for a lost lock to be closed. close(2) returns before
  * the kernel's RELEASE request has been served. */
-#define RELEASE_WAIT_MS 200
+constexpr int RELEASE_WAIT_MS = 200;
 
 struct file *file_locks_find_file(const struct file_locks *locks, uint64_t ino)
 {

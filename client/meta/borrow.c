@@ -10,7 +10,7 @@
 #include "client/meta/session_impl.h"
 
 /* Extents per op. Each may have an object of its own. */
-#define EXTENTS_MAX LOAN_OBJECTS_MAX
+constexpr unsigned EXTENTS_MAX = LOAN_OBJECTS_MAX;
 
 struct borrow {
     Gabion__InspectReply *reply; /* owned: has the layout; may be NULL */

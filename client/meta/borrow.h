@@ -12,7 +12,7 @@
 #include "client/meta/session.h"
 
 /* Fewer bytes than this are copied faster than they are borrowed. */
-#define BORROW_LENGTH_MIN (256u << 10)
+constexpr unsigned BORROW_LENGTH_MIN = 256u << 10;
 
 struct borrow;
 

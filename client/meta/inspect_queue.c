@@ -8,7 +8,7 @@
 
 /* How long a query waits for the RPC ahead of it, which may be waiting for a
  * lease recall or a new leader. */
-#define WAIT_MS 20
+constexpr int WAIT_MS = 20;
 
 enum waiter_state {
     WAITER_QUEUED,

@@ -50,18 +50,18 @@
 
 /* Timeout of one attempt, so that an interrupted request does not block its
  * process for the whole timeout. */
-#define ATTEMPT_MS     5000
-#define SLICE_MS       50  /* polling interval during an attempt */
-#define HELD_SLICE_MS  250 /* the same with meta_call.is_held */
-#define PAUSE_MIN_MS   10
-#define PAUSE_MAX_MS   200
-#define FASTEST_MAX_MS 200
+constexpr int ATTEMPT_MS = 5000;
+constexpr int SLICE_MS = 50;       /* polling interval during an attempt */
+constexpr int HELD_SLICE_MS = 250; /* the same with meta_call.is_held */
+constexpr int PAUSE_MIN_MS = 10;
+constexpr int PAUSE_MAX_MS = 200;
+constexpr int FASTEST_MAX_MS = 200;
 
 /* A caller may have fixed its deadline this long before the call. */
-#define DEADLINE_SLACK_MS 500
+constexpr int DEADLINE_SLACK_MS = 500;
 
 /* Number of leader hints that are followed even when retries are disabled. */
-#define HINTS_MAX 4u
+constexpr unsigned HINTS_MAX = 4;
 
 /* The retry state of a call. */
 struct retry_state {
@@ -198,7 +198,7 @@ static bool is_refused(struct meta_caller *caller, const struct meta_call *call)
 
 /* A node that has just returned seems down until gRPC's next attempt to connect
  * (rpc_args.c), so only later failures show that it still is. */
-#define RECONNECT_MS 250
+constexpr int RECONNECT_MS = 250;
 
 /* The error to return when retries are exhausted. */
 static int last_error(int rc)

@@ -15,7 +15,7 @@
 #include "client/meta/shard_routes.h"
 
 /* How long to wait for a node that replies to no call. */
-#define META_PATIENCE_MS 1000
+constexpr int META_PATIENCE_MS = 1000;
 
 /* State shared by all calls: see meta_client_config. */
 struct meta_caller {

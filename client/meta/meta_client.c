@@ -17,26 +17,26 @@
 
 /* Maximum number of attempts of a lookup whose inode is removed before its
  * attributes can be fetched. */
-#define LOOKUPS_MAX 10u
+constexpr unsigned LOOKUPS_MAX = 10;
 
 /* The entries in a page of meta_client_list(). */
-#define PAGE_ENTRIES 1024u
+constexpr unsigned PAGE_ENTRIES = 1024;
 
 /* How long an fsync or close waits for the shard to pack the file. */
-#define PACK_MS 2000
+constexpr int PACK_MS = 2000;
 
 /* This lets the heartbeats of other shards take their turn. */
-#define REPEAT_PAUSE_MS 20
+constexpr int REPEAT_PAUSE_MS = 20;
 
 /* How long meta_client_await_slots() waits, and how often it polls. */
-#define SLOTS_MS      200
-#define SLOTS_POLL_MS 10
+constexpr int SLOTS_MS = 200;
+constexpr int SLOTS_POLL_MS = 10;
 
 /* How long and how often an undo waits for space. Each replica shrinks on its
  * own after a quiet period of 10 s, and the leader may be the first. */
-#define SPACE_WAIT_MS 25000
-#define SPACE_WAITS   2u
-#define SPACE_POLL_MS 100
+constexpr int SPACE_WAIT_MS = 25000;
+constexpr unsigned SPACE_WAITS = 2;
+constexpr int SPACE_POLL_MS = 100;
 
 static void note_mirrored(struct meta_client *client,
                           const struct cluster_map *map)

@@ -93,7 +93,9 @@ int64_t meta_client_extend_deadline(const struct meta_client *client,
 
 /* The duration of the fastest call so far, but at most 200 ms. */
 size_t meta_client_round_trip_ms(const struct meta_client *client);
-#define META_FAR_MS 4u /* from this round trip on, the nodes count as far */
+
+/* From this round trip on, the nodes count as far. */
+constexpr unsigned META_FAR_MS = 4;
 
 /* Shards are numbered from 0. A newer map may add shards, and may assign a slot
  * and its inodes to another one. `slot` must be less than METADATA_SLOTS. */
@@ -223,7 +225,7 @@ MUST_CHECK int meta_client_count_inodes(struct meta_client *client,
 /* Count the inodes of each of `n` shards from `first` on. A shard that has not
  * replied by `deadline_ms` (clock_mono_ms()) gets META_COUNT_UNKNOWN. Returns
  * the first error. */
-#define META_COUNT_UNKNOWN UINT64_MAX
+constexpr uint64_t META_COUNT_UNKNOWN = UINT64_MAX;
 int meta_client_count_shards(struct meta_client *client,
                              uint32_t first,
                              size_t n,

@@ -7,7 +7,7 @@
 
 #include "client/meta/meta_client_internal.h"
 
-#define RECLAIM_MS 3000
+constexpr int RECLAIM_MS = 3000;
 
 /* Send the requests, and add the replies to `*outlook`. Returns the request
  * whose shard has the best object, or NULL if there is none or a shard is

@@ -10,8 +10,8 @@
 
 #include "client/meta/meta_client_internal.h"
 
-#define STATS_MS   2000 /* df(1) does not wait for longer */
-#define INSPECT_MS 5000
+constexpr int STATS_MS = 2000; /* df(1) does not wait for longer */
+constexpr int INSPECT_MS = 5000;
 
 int meta_client_count_shards(struct meta_client *client,
                              uint32_t first,

@@ -17,7 +17,7 @@
 
 /* Maximum number of ops in flight. Exceeds the number of submitting threads
  * plus the deferred ops of one message. */
-#define SEQUENCE_WINDOW_SIZE 512u
+constexpr unsigned SEQUENCE_WINDOW_SIZE = 512;
 
 static_assert(SEQUENCE_WINDOW_SIZE <= OP_ABANDONED_MAX,
               "an op can name all that were abandoned");

@@ -260,7 +260,7 @@ MUST_CHECK int session_set_idle(struct session *session,
                                 bool is_idle);
 
 /* Maximum number of inodes that a deferred op may affect. */
-#define SESSION_OP_INODES_MAX 4u
+constexpr unsigned SESSION_OP_INODES_MAX = 4;
 
 /* The greatest `last` for which session_submit_writes() to the inode's shard
  * sends all deferred ops from `first` on in one message. That excludes ops

@@ -12,13 +12,13 @@
 #include "client/meta/session_impl.h"
 
 /* The session timeout, until the shard has reported its own. */
-#define EXPIRY_DEFAULT_MS 15000
+constexpr int EXPIRY_DEFAULT_MS = 15000;
 
 /* The shard that numbers the sessions. */
-#define NUMBERING_SHARD 0u
+constexpr unsigned NUMBERING_SHARD = 0;
 
 /* New sessions that one shard may refuse in a row. */
-#define ATTACHES_MAX 3u
+constexpr unsigned ATTACHES_MAX = 3;
 
 /* ----------------------------------------- opening and attaching a session */
 

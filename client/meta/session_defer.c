@@ -41,16 +41,16 @@
 #include "client/meta/session_journal.h"
 
 /* Bytes of ops after which no more are added to a message. */
-#define MESSAGE_BYTES ((size_t)2 << 20)
+constexpr size_t MESSAGE_BYTES = (size_t)2 << 20;
 
 /* Far nodes get longer runs of unlinks. Other calls need room in the window. */
-#define UNLINKS_MAX (SEQUENCE_WINDOW_SIZE - 16)
+constexpr unsigned UNLINKS_MAX = SEQUENCE_WINDOW_SIZE - 16;
 
 /* Sending has stopped at a rename that awaits the commit of its file. */
-#define ERR_AWAITS_DATA EINPROGRESS
+constexpr int ERR_AWAITS_DATA = EINPROGRESS;
 
 /* Interval at which a waiting thread checks for an interruption. */
-#define SLICE_MS 50
+constexpr int SLICE_MS = 50;
 
 /* ----------------------------------------------------------------- sending */
 

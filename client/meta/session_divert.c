@@ -15,7 +15,7 @@
 
 #include "client/meta/session_impl.h"
 
-#define NO_QUEUE UINT32_MAX
+constexpr uint32_t NO_QUEUE = UINT32_MAX;
 
 /* Ops that went ahead of their data, for lack of nodes, keep the diversion open
  * until that data is committed. */

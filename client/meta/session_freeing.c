@@ -7,13 +7,13 @@
 #include "client/meta/session_impl.h"
 
 /* Heartbeats are hastened to at most this rate. */
-#define HASTENED_MS 100
+constexpr int HASTENED_MS = 100;
 
-#define REPORT_MS      500
-#define REPORT_POLL_MS 5
+constexpr int REPORT_MS = 500;
+constexpr int REPORT_POLL_MS = 5;
 
 /* An older removal may be waiting for the very data that lacks room. */
-#define REMOVAL_MS 5000
+constexpr int REMOVAL_MS = 5000;
 
 /* Hasten the heartbeat to each shard whose last successful one was sent before
  * `since_ms` (clock_boot_ms()). Returns whether there is any. */

@@ -11,7 +11,7 @@
 #include "client/meta/session_promise.h"
 
 /* For finding the leaders of all shards. */
-#define SEARCH_MS 5000
+constexpr int SEARCH_MS = 5000;
 
 static void save_shard_locked(const struct session *session,
                               uint32_t index,

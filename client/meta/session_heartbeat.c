@@ -15,24 +15,24 @@
 
 #include "client/meta/session_impl.h"
 
-#define BEATS_PER_EXPIRY         5
-#define BEATS_PER_EXPIRY_AT_REST 3
+constexpr int BEATS_PER_EXPIRY = 5;
+constexpr int BEATS_PER_EXPIRY_AT_REST = 3;
 
 /* A heartbeat reply with this many orphans indicates that more are waiting. */
-#define ORPHANS_MANY 512u
+constexpr unsigned ORPHANS_MANY = 512;
 
 /* After new orphans the next heartbeat is sent early, so that the shard can
  * free them. */
-#define ORPHANS_MS 500
+constexpr int ORPHANS_MS = 500;
 
 /* Timeouts of a heartbeat and of other RPCs, and the delay after a failure. */
-#define BEAT_MS  1000
-#define WORK_MS  1000
-#define RETRY_MS 250
+constexpr int BEAT_MS = 1000;
+constexpr int WORK_MS = 1000;
+constexpr int RETRY_MS = 250;
 
 /* The pauses while a shard logs that the session has woken. */
-#define WAKE_PAUSE_MS_MIN 2
-#define WAKE_PAUSE_MS_MAX 100
+constexpr int WAKE_PAUSE_MS_MIN = 2;
+constexpr int WAKE_PAUSE_MS_MAX = 100;
 
 /* ----------------------------------------------------------------- orphans */
 

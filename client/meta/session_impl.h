@@ -121,19 +121,19 @@ struct given_up {
 };
 
 /* Number of counters in session.deferred_counts. */
-#define SESSION_DEFERRED_SLOTS 65536u
+constexpr unsigned SESSION_DEFERRED_SLOTS = 65536;
 
 /* Maximum number of ops in one message. */
-#define SESSION_MESSAGE_OPS 256u
+constexpr unsigned SESSION_MESSAGE_OPS = 256;
 
 /* After this long without a reply, a shard counts as slow and no more ops are
  * deferred for it. */
-#define SESSION_SLOW_MS 2000
+constexpr int SESSION_SLOW_MS = 2000;
 
 /* After this long without a reply, which is longer than a leader election
  * takes, a shard counts as unreachable. Requests for other shards then stop
  * waiting for it. */
-#define SESSION_UNREACHABLE_MS 6000
+constexpr int SESSION_UNREACHABLE_MS = 6000;
 
 /* What is known about a deferred op that was sent in a lost session. The ledger
  * stores these numbers. */

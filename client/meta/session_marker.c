@@ -20,19 +20,19 @@
 
 /* Timeout for closing all dead sessions, and the polling interval while another
  * mount does so. */
-#define CLOSE_MS 5000
-#define POLL_MS  20
+constexpr int CLOSE_MS = 5000;
+constexpr int POLL_MS = 20;
 
 /* After this time, the marker of another cluster is dropped. Its session has
  * long been dormant, unless that cluster is down. */
-#define AGE_MAX_S 86400
+constexpr int AGE_MAX_S = 86400;
 
 /* The boot id, which has 37 bytes, and two numbers in hex. */
-#define BOOT_ID_SIZE 40u
-#define STAMP_SIZE   (BOOT_ID_SIZE + 36u)
+constexpr unsigned BOOT_ID_SIZE = 40;
+constexpr unsigned STAMP_SIZE = BOOT_ID_SIZE + 36u;
 
 /* CLUSTER-SESSION, both in hex. */
-#define NAME_SIZE 34u
+constexpr unsigned NAME_SIZE = 34;
 
 struct session_marker {
     DIR *list REBUILT;  /* owned */

@@ -7,7 +7,7 @@
 #include "client/meta/session_impl.h"
 
 /* A restore or a recovery advances session numbers at least this far. */
-#define SESSION_AFTER_RESTORE (UINT64_C(1) << 32)
+constexpr uint64_t SESSION_AFTER_RESTORE = UINT64_C(1) << 32;
 
 static int reserve_range(struct session *session,
                          uint32_t index,

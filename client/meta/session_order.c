@@ -9,19 +9,19 @@
 #include "client/meta/session_impl.h"
 
 /* A turn outlasts the flush that ends it, unless its programs pause. */
-#define TURN_MIN_MS      20
-#define TURN_ROUND_TRIPS 4
-#define PAUSE_MS         3
+constexpr int TURN_MIN_MS = 20;
+constexpr int TURN_ROUND_TRIPS = 4;
+constexpr int PAUSE_MS = 3;
 
 /* One program that alternates between shards would wait for a pause in vain. So
  * after a wait in which no other made a promise, so many calls do not wait. */
-#define IMPATIENT_CALLS 15u
+constexpr unsigned IMPATIENT_CALLS = 15;
 
 /* After waiting for this many turns, a call makes its change synchronously. */
-#define TURNS_MAX 16
+constexpr int TURNS_MAX = 16;
 
 /* With the timeout of a heartbeat, this is longer than an election takes. */
-#define DOWN_MS 4000
+constexpr int DOWN_MS = 4000;
 
 /* ----------------------------------------------------------------- promises */
 

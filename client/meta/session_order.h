@@ -13,7 +13,7 @@
 
 #include "common/err.h"
 
-#define SESSION_NO_SHARD UINT32_MAX
+constexpr uint32_t SESSION_NO_SHARD = UINT32_MAX;
 
 struct session;
 

@@ -18,7 +18,7 @@
 /* ------------------------------------------------------------------ grants */
 
 /* The pauses of the mount that one submission outlasts. */
-#define WAKES_MAX 8u
+constexpr unsigned WAKES_MAX = 8;
 
 /* A shard refuses the ops of a dormant session as it does those of an expired
  * one. The refused attempt has had no effect, so it does not count. */

@@ -15,10 +15,10 @@
 
 /* How long calls that destroy data fail after promised data was refused. The
  * program that has written it may be about to remove its source. */
-#define SESSION_PROTECT_MS 10000
+constexpr int SESSION_PROTECT_MS = 10000;
 
 /* The granted space that a change needs beyond its bytes. */
-#define SESSION_PROMISE_BYTES 512u
+constexpr unsigned SESSION_PROMISE_BYTES = 512;
 
 struct session;
 

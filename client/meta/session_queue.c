@@ -10,14 +10,14 @@
 #include "client/meta/session_impl.h"
 
 /* Maximum number of deferred ops per shard. */
-#define DEFERRED_MAX 16384u
+constexpr unsigned DEFERRED_MAX = 16384;
 
 /* --------------------------------------------------------------- concerned */
 
 /* An inode has this many counters, each chosen by 16 bits of its hash. A false
  * positive makes a read wait for write-back. With 2,000 inodes in the queues,
  * that happens to one other inode in 5,000. */
-#define N_PROBES 4u
+constexpr unsigned N_PROBES = 4;
 
 static_assert(SESSION_DEFERRED_SLOTS == UINT16_MAX + 1, "see concern_of()");
 

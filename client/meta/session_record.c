@@ -14,7 +14,7 @@
 #include "client/meta/session_impl.h"
 
 /* The numbers that a successor skips. Receipts cover far more. */
-#define NUMBERS_RESERVED 256u
+constexpr unsigned NUMBERS_RESERVED = 256;
 
 /* ------------------------------------------------------------------ numbers */
 

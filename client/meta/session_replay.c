@@ -133,8 +133,8 @@ int session_take_over_lost(struct session *session,
 /* --------------------------------------------------------------- conflicts */
 
 /* What is left of a name beside the suffix of a conflict. */
-#define CONFLICT_STEM_MAX \
-    (NAME_LENGTH_MAX - sizeof ".conflict-0123456789abcdef")
+constexpr size_t CONFLICT_STEM_MAX =
+    NAME_LENGTH_MAX - sizeof ".conflict-0123456789abcdef";
 
 int session_conflict_name(ProtobufCBinaryData name,
                           uint64_t ino,

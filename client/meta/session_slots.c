@@ -14,7 +14,7 @@
 
 #include "client/meta/session_impl.h"
 
-#define ATTACH_MS 1000
+constexpr int ATTACH_MS = 1000;
 
 /* The result of an op that ERR_SLOT_MOVED has ended, or -ERR_SLOT_MOVED if it
  * is to be sent to the new shard. Some ops were made for the old one. */

@@ -9,13 +9,13 @@
 #include "client/meta/session_impl.h"
 
 /* Polling interval while waiting for room in a sequence window. */
-#define ROOM_SLICE_MS 50
+constexpr int ROOM_SLICE_MS = 50;
 
 /* Timeout for closing the session at all shards. */
-#define CLOSE_MS 5000
+constexpr int CLOSE_MS = 5000;
 
 /* Timeout of session_set_idle(), whose reply may wait for a lease term. */
-#define IDLENESS_MS 5000
+constexpr int IDLENESS_MS = 5000;
 
 /* ---------------------------------------------------------- ops and results */
 

@@ -15,15 +15,15 @@
 #include "client/ledger/handover_marks.h"
 
 /* How long a node that has failed is skipped as a leader. */
-#define SKIP_MS 1000
+constexpr int SKIP_MS = 1000;
 
 /* The same once a call has timed out. Later calls fail only when they have
  * tried those nodes themselves (shard_routes_is_hopeless()). */
-#define TIMED_OUT_SKIP_MS 100
+constexpr int TIMED_OUT_SKIP_MS = 100;
 
 /* The same if another node names it as the leader. Only one connection may have
  * failed. */
-#define NAMED_SKIP_MS 250
+constexpr int NAMED_SKIP_MS = 250;
 
 /* A node that has replicas. */
 struct node {

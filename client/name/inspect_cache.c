@@ -15,15 +15,15 @@
 #include "client/ledger/handover_marks.h"
 
 /* This has room for the largest inline file and a usual annotation. */
-#define RESULT_SIZE_MAX (32u << 10)
+constexpr unsigned RESULT_SIZE_MAX = 32u << 10;
 
-#define PAUSE_MS 1000
+constexpr int PAUSE_MS = 1000;
 
 /* The same bound as for lease_renewer_op_abandoned(). */
-#define ABANDONED_MS 60000
+constexpr int ABANDONED_MS = 60000;
 
-#define N_FENCES      1024u
-#define N_DIRECTORIES 1024u
+constexpr unsigned N_FENCES = 1024;
+constexpr unsigned N_DIRECTORIES = 1024;
 
 /* Limits the recalls in a directory. Validity does not depend on it. */
 struct inspect_directory {

@@ -13,7 +13,7 @@
 #include "client/inode/inode_name.h"
 
 /* The repeated call may fail before it gets to the name. */
-#define EXPIRY_MS 5000
+constexpr int EXPIRY_MS = 5000;
 
 struct lost_create {
     LIST_ENTRY(lost_create) link;

@@ -10,7 +10,7 @@
 #include "client/name/name_impl.h"
 
 /* The limit on pinned names and leased directories together. */
-#define PINNED_MAX 262144u
+constexpr unsigned PINNED_MAX = 262144;
 
 bool name_dir_is_current(const struct name_cache *cache,
                          const struct name_dir *dir,

@@ -13,8 +13,8 @@
 #include "client/meta/meta_client.h"
 
 /* Entries of a directory's first page, and of any later page. */
-#define NAME_PAGE_FIRST 512u
-#define NAME_PAGE_MAX   2048u
+constexpr unsigned NAME_PAGE_FIRST = 512;
+constexpr unsigned NAME_PAGE_MAX = 2048;
 
 struct name_cache;
 
@@ -136,7 +136,7 @@ MUST_CHECK int name_cache_check_empty(struct name_cache *cache, uint64_t ino);
 
 /* A deferred change of the directory, or of all, may never reach its shard.
  * This also ends the lease. */
-#define NAME_CACHE_ALL UINT64_MAX
+constexpr uint64_t NAME_CACHE_ALL = UINT64_MAX;
 void name_cache_discard(struct name_cache *cache, uint64_t ino);
 
 /* ----------------------------------------------- directories of fs_whole.h */

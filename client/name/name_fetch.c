@@ -20,43 +20,43 @@
  * USELESS_MAX of them have been useless, and then after MISSES_FIRST lookups.
  * It is not prefetched again within REST_MS, nor its subtree within
  * SUBTREE_REST_MS. */
-#define USELESS_MAX     16u
-#define MISSES_FIRST    4u
-#define REST_MS         250
-#define SUBTREE_REST_MS 10000
+constexpr unsigned USELESS_MAX = 16;
+constexpr unsigned MISSES_FIRST = 4;
+constexpr int REST_MS = 250;
+constexpr int SUBTREE_REST_MS = 10000;
 
 /* A later page needs this many lookups at the shard. HITS_PER_MISS uses of
  * prefetched entries count as one. */
-#define MISSES_NEXT   48u
-#define HITS_PER_MISS 4u
+constexpr unsigned MISSES_NEXT = 48;
+constexpr unsigned HITS_PER_MISS = 4;
 
 /* A lookup at a near shard costs about as much as this many entries of a page.
  */
-#define ENTRIES_PER_MISS 32u
+constexpr unsigned ENTRIES_PER_MISS = 32;
 
 /* After this wait for another thread's page, a lookup sends its own request,
  * which signals can end. */
-#define PAGE_PATIENCE_MS 250
+constexpr int PAGE_PATIENCE_MS = 250;
 
 /* The length of a run at which its first page is fetched. */
-#define RUN_MIN 4u
+constexpr unsigned RUN_MIN = 4;
 
 /* A leased directory with fewer names is read whole, without attributes. */
-#define SCAN_PAGE 4096u
+constexpr unsigned SCAN_PAGE = 4096;
 
 /* Each range of a directory allows the next to have this many more names. A few
  * creates, or a series of numbered names, thus make the shard read little. */
-#define RANGE_GROWTH 256u
+constexpr unsigned RANGE_GROWTH = 256;
 
 /* A directory of this size is listed again, which also renews its attributes.
  */
-#define SMALL_DIR 64u
+constexpr unsigned SMALL_DIR = 64;
 
 /* A lookup follows the listing if it skips at most this many cookies. */
-#define COOKIES_NEAR 1024u
+constexpr unsigned COOKIES_NEAR = 1024;
 
 /* The minimum number of siblings whose attributes are checked for a batch. */
-#define SIBLINGS_MIN 32u
+constexpr unsigned SIBLINGS_MIN = 32;
 
 /* A ReadDir. Every one also returns the changed names. */
 struct plan {
@@ -659,7 +659,7 @@ static Gabion__ReadDirReply *copy_page(struct name_dir *dir, struct plan plan)
 }
 
 /* Listing more names than this takes much longer than a flush. */
-#define PREDICTED_PAGE_MAX 16384u
+constexpr unsigned PREDICTED_PAGE_MAX = 16384;
 
 /* Without deferred ops, the shard's page costs only one RPC, and has the
  * attributes that prefetching needs. */

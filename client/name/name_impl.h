@@ -11,10 +11,10 @@
 #include "client/name/name_ranges.h"
 
 /* The cookie after all entries. */
-#define NAME_COOKIE_END ((uint64_t)INT64_MAX)
+constexpr uint64_t NAME_COOKIE_END = (uint64_t)INT64_MAX;
 
-#define NAME_RUNS    32u
-#define NAME_WALK_MS 2000 /* a pause of this length ends a walk */
+constexpr unsigned NAME_RUNS = 32;
+constexpr int NAME_WALK_MS = 2000; /* a pause of this length ends a walk */
 
 /* Attributes from a reply, and any bytes that came with them. */
 struct name_attr {

@@ -10,7 +10,7 @@
 #include "proto/wire.h"
 
 /* What the allocator and the array add to a range. */
-#define RANGE_OVERHEAD 32u
+constexpr unsigned RANGE_OVERHEAD = 32;
 
 struct name_range {
     /* Borrowed, as the next: stored after the filter. */

@@ -13,19 +13,19 @@
 #include "client/name/name_impl.h"
 
 /* A few pages must fit, whatever the configuration. */
-#define CACHE_SIZE_MIN ((size_t)2 << 20)
+constexpr size_t CACHE_SIZE_MIN = (size_t)2 << 20;
 
 /* The parts of the cache that a directory's filter and its ranges may take. */
-#define FILTER_PART 8u
-#define RANGES_PART 2u
+constexpr unsigned FILTER_PART = 8;
+constexpr unsigned RANGES_PART = 2;
 
 /* One listed entry in this many is in the index. */
-#define INDEX_STEP 64u
+constexpr unsigned INDEX_STEP = 64;
 
-#define NAME_LENGTH_TYPICAL 32u
+constexpr unsigned NAME_LENGTH_TYPICAL = 32;
 
 /* What the allocator and the hash table add to an entry. */
-#define ENTRY_OVERHEAD 32u
+constexpr unsigned ENTRY_OVERHEAD = 32;
 
 /* ------------------------------------------------------------- directories */
 

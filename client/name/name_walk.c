@@ -11,32 +11,32 @@
 /* Each entry that a program uses pays for this many prefetched entries, and
  * each directory for as many per millisecond of the round trip, which take
  * about a third of that time. The budget expires when the walk pauses. */
-#define EARNED_PER_ENTRY 4u
-#define EARNED_PER_MS    32u
-#define BUDGET_MIN       128u
+constexpr unsigned EARNED_PER_ENTRY = 4;
+constexpr unsigned EARNED_PER_MS = 32;
+constexpr unsigned BUDGET_MIN = 128;
 
 /* A program follows a listing backwards after this many lookups of files that
  * each go back by at most BACK_COOKIES. */
-#define BACK_MIN     4u
-#define BACK_COOKIES 16u
+constexpr unsigned BACK_MIN = 4;
+constexpr unsigned BACK_COOKIES = 16;
 
 /* A lookup continues a run if it is within one cookie of its end for every
  * RUN_NAMES names of the directory, which a random lookup rarely is. */
-#define RUN_NAMES       1024u
-#define RUN_COOKIES_MAX 32u
+constexpr unsigned RUN_NAMES = 1024;
+constexpr unsigned RUN_COOKIES_MAX = 32;
 
 /* The limits of one search. */
-#define STEPS_MAX 4096u
-#define DEPTH_MAX 32u
+constexpr unsigned STEPS_MAX = 4096;
+constexpr unsigned DEPTH_MAX = 32;
 
 /* A sorted order is expected after this many steps in it. */
-#define ORDERED_MIN 3u
+constexpr unsigned ORDERED_MIN = 3;
 
 /* After this many, the program is taken to copy the tree. */
-#define COPIED_MIN 16u
+constexpr unsigned COPIED_MIN = 16;
 
 /* Each step in an order pays for sorting directories of this many entries. */
-#define SORTED_PER_STEP 1024u
+constexpr unsigned SORTED_PER_STEP = 1024;
 
 typedef const struct name_entry *entry_ref;
 

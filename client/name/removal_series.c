@@ -7,10 +7,10 @@
 #include "common/checksum.h"
 #include "common/thread/process.h"
 
-#define IDLE_NS INT64_C(60000000000)
+constexpr int64_t IDLE_NS = 60000000000;
 
 /* How far the time of the last removal in the ledger may be behind. */
-#define RECORD_NS INT64_C(1000000000)
+constexpr int64_t RECORD_NS = 1000000000;
 
 /* Runtimes such as Go's move one task between threads. Processes count as one
  * program if they have the same name and parent, like those of `xargs rm`. */

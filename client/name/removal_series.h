@@ -8,7 +8,7 @@
 
 #include "client/ledger/ledger.h"
 
-#define REMOVAL_SERIES_SLOTS 256u
+constexpr unsigned REMOVAL_SERIES_SLOTS = 256;
 
 /* Zero it. The tables are indexed by the low bits of an id. A collision or a
  * race splits a series, or joins two that run at the same time. */

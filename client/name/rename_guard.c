@@ -23,14 +23,14 @@
 
 /* The threads that are remembered, and the names that this mount has removed.
  */
-#define THREADS_MAX  1024u
-#define REMOVALS_MAX 1024u
+constexpr unsigned THREADS_MAX = 1024;
+constexpr unsigned REMOVALS_MAX = 1024;
 
 /* The allowance for a delay between two steps of one call. */
-#define STALL_MS 5000
+constexpr int STALL_MS = 5000;
 
 /* The usual limit of that delay, for errors after which the kernel retries. */
-#define STEP_MS 1000
+constexpr int STEP_MS = 1000;
 
 /* A name that a thread has looked up. */
 struct resolved {

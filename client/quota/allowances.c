@@ -13,11 +13,11 @@
 #include "common/thread/lock_guard.h"
 #include "proto/stubs.pb-c.h"
 
-#define PERIOD_MS 1000
-#define POLL_MS   20
+constexpr int PERIOD_MS = 1000;
+constexpr int POLL_MS = 20;
 
 /* How soon shard 0 learns of a nameless file that is open. */
-#define SURVEY_MS 250
+constexpr int SURVEY_MS = 250;
 
 /* See AllowanceClaim. */
 struct nameless {

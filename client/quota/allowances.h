@@ -16,7 +16,7 @@
 #include "client/lease/leases.h"
 #include "client/meta/meta_client.h"
 
-#define QUOTA_SET_MAX 34u
+constexpr unsigned QUOTA_SET_MAX = 34;
 
 /* The keys of the quotas that apply to a change. */
 struct quota_set {

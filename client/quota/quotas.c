@@ -17,7 +17,7 @@
 #include "client/quota/quotas_impl.h"
 
 /* Parents from different moments may form a cycle. */
-#define DEPTH_MAX 65536u
+constexpr unsigned DEPTH_MAX = 65536;
 
 static int survey(void *context)
 {

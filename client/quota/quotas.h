@@ -13,7 +13,7 @@
 #include "client/meta/session.h"
 #include "client/quota/allowances.h"
 
-#define QUOTA_NO_OWNER UINT32_MAX
+constexpr uint32_t QUOTA_NO_OWNER = UINT32_MAX;
 
 struct client;
 struct quotas;

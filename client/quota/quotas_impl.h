@@ -4,7 +4,7 @@
 #include "client/file/file_handover.h"
 #include "client/quota/quotas.h"
 
-#define QUOTA_PARENTS_SIZE 1024u
+constexpr unsigned QUOTA_PARENTS_SIZE = 1024;
 
 /* An inode's parent, as its shard has reported it. */
 struct known_parent {

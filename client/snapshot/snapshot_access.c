@@ -10,7 +10,7 @@
 #include "client/snapshot/snapshot_impl.h"
 
 /* Parents from different moments may form a cycle. */
-#define DEPTH_MAX 65536u
+constexpr unsigned DEPTH_MAX = 65536;
 
 static bool is_in_group(const void *caller, uint32_t gid)
 {

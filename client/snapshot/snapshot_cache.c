@@ -9,8 +9,8 @@
 #include "common/thread/lock_guard.h"
 #include "proto/stubs.pb-c.h"
 
-#define PAGE_ENTRIES  1024u
-#define NEIGHBORS_MAX LAYOUTS_ALSO_MAX
+constexpr unsigned PAGE_ENTRIES = 1024;
+constexpr unsigned NEIGHBORS_MAX = LAYOUTS_ALSO_MAX;
 
 /* What can be prefetched for an inode. */
 enum part {

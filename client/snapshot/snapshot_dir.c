@@ -12,12 +12,14 @@
 /* No lease covers the catalog. The name of a snapshot is cached only so long
  * that a run of calls with full paths spends little of its time on checking it.
  */
-#define SNAPDIR_CACHE_MS  1000
-#define NAME_CACHE_MS     10
-#define NAME_CACHE_CHECKS 4 /* times the duration of the check, in addition */
+constexpr int SNAPDIR_CACHE_MS = 1000;
+constexpr int NAME_CACHE_MS = 10;
+
+/* Times the duration of the check, in addition. */
+constexpr int NAME_CACHE_CHECKS = 4;
 
 /* An entry's offset is its cookie, or a snapshot's number, plus this. */
-#define N_DOTS 2u
+constexpr unsigned N_DOTS = 2;
 
 struct fs_snapshot_dir {
     struct client *client REBUILT; /* borrowed */

@@ -13,7 +13,7 @@
 #include "client/meta/meta_client.h"
 
 /* A depth that no valid tree reaches. */
-#define DEPTH_MAX 1000000u
+constexpr unsigned DEPTH_MAX = 1000000;
 
 /* Move the snapshots of `page` to the end of `list`, and free the page. */
 static int append_page(Gabion__ListSnapshotsReply *list,

@@ -8,13 +8,13 @@
 
 #include "client/snapshot/snapshot_impl.h"
 
-#define TICK_MS  1000 /* a shorter use gets no hold */
-#define IDLE_MS  5000 /* before a hold ends */
-#define RENEW_MS 30000
-#define KEEP_S   120u
+constexpr int TICK_MS = 1000; /* a shorter use gets no hold */
+constexpr int IDLE_MS = 5000; /* before a hold ends */
+constexpr int RENEW_MS = 30000;
+constexpr unsigned KEEP_S = 120;
 
 /* A forgotten process must not keep a snapshot's space for ever. */
-#define HOLD_MS_MAX (86400 * INT64_C(1000))
+constexpr int64_t HOLD_MS_MAX = 86400 * INT64_C(1000);
 
 /* Only the worker removes one. */
 struct snapshot_hold {

@@ -19,10 +19,10 @@
 #include "client/api/snapshot_id.h"
 
 /* The bits of an id that come from the inode number. */
-#define LOW_MASK ((UINT64_C(1) << 24) - 1)
+constexpr uint64_t LOW_MASK = (UINT64_C(1) << 24) - 1;
 
-#define HEX_SIZE      17u
-#define LOG_PERIOD_MS 60000
+constexpr unsigned HEX_SIZE = 17;
+constexpr int LOG_PERIOD_MS = 60000;
 
 enum field {
     SNAPSHOT,

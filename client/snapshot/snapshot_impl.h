@@ -9,7 +9,7 @@
 #include "client/snapshot/snapshot_ids.h"
 
 /* How long a front end may cache what never changes. */
-#define SNAPSHOT_CACHE_MS 3600000
+constexpr int SNAPSHOT_CACHE_MS = 3600000;
 
 /* What an id stands for. */
 struct snapshot_node {
@@ -31,7 +31,7 @@ struct snapshot_recent {
     struct snapshot_node node CACHED;
 };
 
-#define SNAPSHOT_RECENT_SIZE 64u
+constexpr unsigned SNAPSHOT_RECENT_SIZE = 64;
 
 /* The list of all snapshots at one moment. */
 struct snapshot_catalog {

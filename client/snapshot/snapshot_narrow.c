@@ -14,11 +14,11 @@
 
 #include "client/meta/meta_client.h"
 
-#define FEW_SNAPSHOTS 16u /* are not worth a search */
+constexpr unsigned FEW_SNAPSHOTS = 16; /* are not worth a search */
 
 /* The places of a directory that does not exist, and in a deleted snapshot. */
-#define ABSENT  0u
-#define UNKNOWN 2u
+constexpr unsigned ABSENT = 0;
+constexpr unsigned UNKNOWN = 2;
 
 struct search {
     struct meta_client *meta; /* borrowed */

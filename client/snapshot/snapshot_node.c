@@ -10,13 +10,13 @@
 #include "client/snapshot/snapshot_impl.h"
 
 /* The entries may use this fraction of cache_size, in addition to it. */
-#define CACHE_PART 8u
+constexpr unsigned CACHE_PART = 8;
 
 /* A page of a directory costs about as much as this many lookups. */
-#define MISSES_PER_PAGE 16u
+constexpr unsigned MISSES_PER_PAGE = 16;
 
 /* A *range* is the inode numbers that differ only in this many low bits. */
-#define RANGE_BITS 24u
+constexpr unsigned RANGE_BITS = 24;
 
 struct referenced {
     struct hash_link by_id;

@@ -6,7 +6,7 @@
 #include "client/api/fs_whole.h"
 
 /* The result with which a visitor ends the walk without an error. */
-#define ENTRY_WALK_STOP INT_MAX
+constexpr int ENTRY_WALK_STOP = INT_MAX;
 
 typedef int entry_walk_cb(void *context, const struct fs_list_entry *entry);
 

@@ -14,8 +14,8 @@
 #include "client/version/version_key.h"
 #include "client/whole/whole_impl.h"
 
-#define ATTEMPTS_MAX 10u
-#define READ_ALL     (S_IRUSR | S_IRGRP | S_IROTH)
+constexpr unsigned ATTEMPTS_MAX = 10;
+constexpr int READ_ALL = S_IRUSR | S_IRGRP | S_IROTH;
 
 /* Errors: FS_CONDITION_FAILED; -EXDEV as for fs_grants_rename() */
 static int remove_grants(struct client *client, const struct fs_info *info)

@@ -18,14 +18,14 @@
 #include "client/version/entry_walk.h"
 #include "client/whole/whole_impl.h"
 
-#define DIRECTORY_MODE 0700
+constexpr int DIRECTORY_MODE = 0700;
 
 /* A file that changes during so many attempts has a writer, whose open has kept
  * the last complete version. */
-#define ATTEMPTS_MAX 3u
+constexpr unsigned ATTEMPTS_MAX = 3;
 
 /* Programs remove a scratch file soon after its last change or rename. */
-#define SCRATCH_AGE_MAX_NS INT64_C(10000000000)
+constexpr int64_t SCRATCH_AGE_MAX_NS = 10000000000;
 
 /* A file as a version of the key. The pointers are in an arena. */
 struct version {

@@ -16,12 +16,12 @@
 #include "client/version/entry_walk.h"
 
 /* No key has more directories. This also ends a cycle of outdated names. */
-#define DEPTH_MAX (HISTORY_KEY_SIZE_MAX / 2)
+constexpr unsigned DEPTH_MAX = HISTORY_KEY_SIZE_MAX / 2;
 
 #define INDEX_PATH HISTORY_PARENT "/" HISTORY_DIRECTORY
 
 /* Has room for a key, and for the path of an entry below its bucket. */
-#define PATH_SIZE (sizeof INDEX_PATH + HISTORY_NAME_SIZE)
+constexpr size_t PATH_SIZE = sizeof INDEX_PATH + HISTORY_NAME_SIZE;
 
 /* The annotation of the filesystem's root holds no settings. */
 bool version_key_is_possible(struct client *client, uint64_t ino)

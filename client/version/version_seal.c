@@ -11,9 +11,9 @@
 #include "client/fs/fs_impl.h"
 #include "client/version/entry_walk.h"
 
-#define ATTEMPTS_MAX 10u
-#define READ_ALL     (S_IRUSR | S_IRGRP | S_IROTH)
-#define INDEX_PATH   HISTORY_PARENT "/" HISTORY_DIRECTORY
+constexpr unsigned ATTEMPTS_MAX = 10;
+constexpr int READ_ALL = S_IRUSR | S_IRGRP | S_IROTH;
+#define INDEX_PATH HISTORY_PARENT "/" HISTORY_DIRECTORY
 
 static struct version_gate gate_of(const struct fs_info *directory)
 {

@@ -10,7 +10,7 @@
 #include "client/meta/borrow.h"
 #include "client/whole/whole_impl.h"
 
-#define COPY_SIZE ((size_t)256 << 10)
+constexpr size_t COPY_SIZE = (size_t)256 << 10;
 
 /* One message of Clone ops, for consecutive ranges. */
 struct clones {

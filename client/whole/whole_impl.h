@@ -91,7 +91,7 @@ MUST_CHECK int whole_submit_creation(struct client *client,
                                      uint64_t created,
                                      struct fs_info *ret_info);
 
-#define WHOLE_BATCH_MAX 255u
+constexpr unsigned WHOLE_BATCH_MAX = 255;
 
 /* Ops that are sent in one message, and succeed or fail independently. */
 struct whole_batch {

@@ -9,7 +9,7 @@
 
 /* Maximum number of attempts of a lookup whose inode is removed before its own
  * shard is queried. */
-#define LOOKUPS_MAX 10u
+constexpr unsigned LOOKUPS_MAX = 10;
 
 struct cluster_map *fs_whole_map(struct client *client)
 {

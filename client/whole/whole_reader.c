@@ -15,10 +15,10 @@
 #include "client/whole/whole_impl.h"
 
 /* Data may be moved repeatedly while it is being read. */
-#define ATTEMPTS_MAX 8u
+constexpr unsigned ATTEMPTS_MAX = 8;
 
 /* The extents of an uploaded file are seldom shorter. */
-#define USUAL_EXTENT_SIZE (UINT64_C(4) << 20)
+constexpr uint64_t USUAL_EXTENT_SIZE = UINT64_C(4) << 20;
 
 struct fs_reader {
     struct client *client; /* borrowed */

@@ -23,17 +23,17 @@
 #include "proto/stubs.pb-c.h"
 
 /* Reads up to this size use the control channel. */
-#define CONTROL_GET_MAX (16u << 10)
+constexpr unsigned CONTROL_GET_MAX = 16u << 10;
 
 /* A put or get that is aborted after this long indicates a hung node, even if
  * its connection is fine; syncs may legitimately take longer. The node then
  * counts as down for as long as it has been unresponsive, up to
  * SILENT_DOWN_MS_MAX. */
-#define SILENCE_MS         1500
-#define SILENT_DOWN_MS_MAX 15000
+constexpr int SILENCE_MS = 1500;
+constexpr int SILENT_DOWN_MS_MAX = 15000;
 
 /* A transfer lags if it takes this long, and twice the average of its type. */
-#define LAG_MS 10
+constexpr int LAG_MS = 10;
 
 /* The health of a peer. */
 struct block_node {

@@ -17,17 +17,17 @@
 #include "proto/stubs.pb-c.h"
 
 /* The time limit for one seed, and the pause after all have been tried. */
-#define SEED_MS  1500
-#define PAUSE_MS 200
+constexpr int SEED_MS = 1500;
+constexpr int PAUSE_MS = 200;
 
-#define NODE_MS 1000
+constexpr int NODE_MS = 1000;
 
 /* A host that is off delays the call to each of its nodes. After a failure that
  * took SLOW_MS, BATCH_GROWTH times as many seeds are therefore called at once.
  */
-#define SLOW_MS      500
-#define BATCH_GROWTH 8u
-#define BATCH_MAX    64u
+constexpr int SLOW_MS = 500;
+constexpr unsigned BATCH_GROWTH = 8;
+constexpr unsigned BATCH_MAX = 64;
 
 int cluster_client_new(const char *path,
                        struct rpc_client **ret_rpc,

@@ -8,7 +8,7 @@
 #include "common/rpc/rpc_client.h"
 
 /* The major version of the wire protocol that this program implements. */
-#define CLUSTER_PROTOCOL 1u
+constexpr unsigned CLUSTER_PROTOCOL = 1;
 
 /* Create an RPC client for a program that runs no server. The client uses the
  * identity in the file `identity`, or none if that is NULL (see

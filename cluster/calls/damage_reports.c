@@ -11,9 +11,9 @@
 #include "common/thread/worker.h"
 #include "proto/stubs.pb-c.h"
 
-#define CALL_MS   2000
-#define RETRY_MS  3000
-#define EXPIRY_MS 60000
+constexpr int CALL_MS = 2000;
+constexpr int RETRY_MS = 3000;
+constexpr int EXPIRY_MS = 60000;
 
 struct report {
     struct rpc_peer *peer; /* borrowed */

@@ -11,7 +11,7 @@
 #include "common/object_id.h"
 #include "common/rpc/rpc_client.h"
 
-#define DAMAGE_REPORTS_MAX 4096u
+constexpr unsigned DAMAGE_REPORTS_MAX = 4096;
 
 struct damage_reports;
 

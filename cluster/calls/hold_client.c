@@ -8,8 +8,8 @@
 
 /* Longer than an election. Once a shard has failed, the others have had that
  * time too. */
-#define TIMEOUT_MS       10000
-#define SHORT_TIMEOUT_MS 2000
+constexpr int TIMEOUT_MS = 10000;
+constexpr int SHORT_TIMEOUT_MS = 2000;
 
 static const char *describe(int rc)
 {

@@ -6,7 +6,7 @@
 #include "common/rpc/rpc_client.h"
 #include "proto/metadata.pb-c.h"
 
-#define HOLD_S_MAX (365u * 24 * 3600)
+constexpr unsigned HOLD_S_MAX = 365u * 24 * 3600;
 
 /* Apply the change in every shard of the map. A shard that fails does not keep
  * it from the others.

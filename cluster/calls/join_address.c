@@ -7,7 +7,7 @@
 
 #include "common/config.h"
 
-#define PORT_STEP 20000
+constexpr int PORT_STEP = 20000;
 
 int join_address(const char *address, char **ret_address)
 {

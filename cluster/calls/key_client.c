@@ -8,10 +8,10 @@
 #include "common/thread/backoff.h"
 
 /* The time limit for one node. */
-#define NODE_MS 1000
+constexpr int NODE_MS = 1000;
 
 /* The pause after all nodes have been tried. */
-#define PAUSE_MS 200
+constexpr int PAUSE_MS = 200;
 
 /* `ret_key` is NULL if no key was requested. Errors: -EAGAIN the node does not
  * have the newest cluster map; -ENOKEY; -EKEYREJECTED; those of to_node() */

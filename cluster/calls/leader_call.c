@@ -45,16 +45,16 @@
 #include "cluster/calls/leader_search.h"
 #include "common/clock.h"
 
-#define ATTEMPT_MS    1000
-#define REST_MS       50
-#define ROUND_REST_MS 20
+constexpr int ATTEMPT_MS = 1000;
+constexpr int REST_MS = 50;
+constexpr int ROUND_REST_MS = 20;
 
 /* More hints in a row may be a circle of former leaders. */
-#define PROMPT_HINTS 2u
+constexpr unsigned PROMPT_HINTS = 2;
 
 /* The nodes may be far from each other, which a caller cannot measure. A single
  * call therefore gives an attempt twice the time after a timeout. */
-#define DOUBLINGS_MAX 2u
+constexpr unsigned DOUBLINGS_MAX = 2;
 
 enum search_state {
     SEARCH_RESTING,

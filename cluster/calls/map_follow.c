@@ -13,27 +13,27 @@
 #include "common/thread/backoff.h"
 #include "proto/stubs.pb-c.h"
 
-#define GRACE_MS 5000 /* allowance for the reply to arrive */
+constexpr int GRACE_MS = 5000; /* allowance for the reply to arrive */
 
 /* The backoff after failures, and the delay after a node has replied at once
  * instead of holding the long poll. */
-#define REST_MIN_MS   100
-#define REST_MAX_MS   3000
-#define REST_EARLY_MS 500
+constexpr int REST_MIN_MS = 100;
+constexpr int REST_MAX_MS = 3000;
+constexpr int REST_EARLY_MS = 500;
 
-#define REFUSAL_PERIOD_MS 600000
+constexpr int REFUSAL_PERIOD_MS = 600000;
 
 /* How long a node whose parents fail polls the replicas instead. */
-#define DETOUR_MS 10000
+constexpr int DETOUR_MS = 10000;
 
 /* A parent rarely lacks a map that its substitute has, so it holds a request
  * for longer. */
-#define PARENT_WAIT_MS 4000u
+constexpr unsigned PARENT_WAIT_MS = 4000;
 
 /* A replica polls a node that is none briefly, in one of so many steps. */
-#define OUTSIDER_MS          1000
-#define OUTSIDER_STEPS       2u
-#define LARGE_OUTSIDER_STEPS 8u
+constexpr int OUTSIDER_MS = 1000;
+constexpr unsigned OUTSIDER_STEPS = 2;
+constexpr unsigned LARGE_OUTSIDER_STEPS = 8;
 
 /* The number of turns that come before those of the replicas. */
 static size_t count_parents(const struct map_follow *follow,

@@ -16,8 +16,8 @@
 /* The longest time for which a node holds a request. It is short because that
  * node may itself be waiting for a map that another node already has. A
  * follower that learns of such maps in another way can use the long time. */
-#define MAP_FOLLOW_WAIT_MS      1000u
-#define MAP_FOLLOW_LONG_WAIT_MS 30000u
+constexpr unsigned MAP_FOLLOW_WAIT_MS = 1000;
+constexpr unsigned MAP_FOLLOW_LONG_WAIT_MS = 30000;
 
 /* Allocated by the caller, which zeroes it and sets the non-private fields. */
 struct map_follow {

@@ -7,7 +7,7 @@
 #include "proto/stubs.pb-c.h"
 
 /* How long a command waits for a reply. It is longer than an election. */
-#define ROUTE_COMMAND_MS 10000
+constexpr int ROUTE_COMMAND_MS = 10000;
 
 /* To the leader of `call->shard`. The stub supplies the method and the request.
  * Errors, described in `call->msg`: those of leader_call_run() */

@@ -56,9 +56,9 @@ extern const struct condition condition_table[CONDITIONS];
 
 /* A shard is reported if it has this many inodes more than twice the mean. That
  * is well above the size at which mounts place new directories elsewhere. */
-#define SLOT_BALANCE_EXCESS 131072u
+constexpr unsigned SLOT_BALANCE_EXCESS = 131072;
 
-#define FINDING_COMMANDS_MAX 4u
+constexpr unsigned FINDING_COMMANDS_MAX = 4;
 
 /* All pointers are static, or in the arena. */
 struct finding {

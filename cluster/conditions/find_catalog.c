@@ -9,7 +9,7 @@
 #include "common/config.h"
 
 /* More missed schedules than this are only counted. */
-#define SCHEDULES_NAMED_MAX 5u
+constexpr unsigned SCHEDULES_NAMED_MAX = 5;
 
 /* The reply of the leader of shard 0, which has the catalog; or NULL. */
 static const Gabion__ShardStatsReply *get_catalog(

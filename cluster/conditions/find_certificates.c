@@ -10,9 +10,9 @@
 
 /* Replacing the authority's certificate affects every machine, so its warning
  * comes earlier. */
-#define WARN_DAYS           30
-#define AUTHORITY_WARN_DAYS 180
-#define DAY_S               INT64_C(86400)
+constexpr int WARN_DAYS = 30;
+constexpr int AUTHORITY_WARN_DAYS = 180;
+constexpr int64_t DAY_S = 86400;
 
 struct check {
     const struct cluster_status *status; /* borrowed */

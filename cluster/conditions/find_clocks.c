@@ -9,12 +9,12 @@
 #include "common/clock.h"
 #include "common/config.h"
 
-#define NS_PER_MS INT64_C(1000000)
-#define HOUR_S    UINT64_C(3600)
-#define DAY_S     UINT64_C(86400)
+constexpr int64_t NS_PER_MS = 1000000;
+constexpr uint64_t HOUR_S = 3600;
+constexpr uint64_t DAY_S = 86400;
 
 /* A server that is off at night and at weekends lags by up to five days. */
-#define LAG_S_MAX (7 * DAY_S)
+constexpr uint64_t LAG_S_MAX = 7 * DAY_S;
 
 int status_count_votes(const struct cluster_status *status,
                        struct clock_vote *ret_vote)

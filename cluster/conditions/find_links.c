@@ -12,7 +12,7 @@
 #include "common/rpc/path/path_watch.h"
 
 /* The rest is in the JSON output. */
-#define WARNINGS_MAX 16u
+constexpr unsigned WARNINGS_MAX = 16;
 
 /* The faults of one kind that have one end in common. */
 struct cause {

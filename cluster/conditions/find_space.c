@@ -9,9 +9,9 @@
 #include "cluster/usage/quota.h"
 
 /* Warn if the cluster will be full within this time. */
-#define FULL_DAYS_MIN 14
+constexpr int FULL_DAYS_MIN = 14;
 
-#define QUOTA_LAST_SHARE 0.99
+constexpr double QUOTA_LAST_SHARE = 0.99;
 
 static void advise_on_space(struct findings *findings)
 {

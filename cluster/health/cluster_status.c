@@ -13,13 +13,13 @@
 #include "common/object/policy.h"
 #include "proto/stubs.pb-c.h"
 
-#define MEMBERS_MAX 15u /* of a group */
+constexpr unsigned MEMBERS_MAX = 15; /* of a group */
 
 /* Thousands of simultaneous handshakes would outlast the timeout. Queries
  * therefore start in batches, once the previous batch has mostly ended or no
  * reply has arrived for STALL_MS. */
-#define BATCH_QUERIES 256u
-#define STALL_MS      250
+constexpr unsigned BATCH_QUERIES = 256;
+constexpr int STALL_MS = 250;
 
 /* One RPC and the place for its result. */
 struct query {

@@ -38,7 +38,7 @@ const char *status_disks_find_awaited(const struct cluster_status *status,
                                       uint32_t node);
 
 /* A node has one disk, and possibly another for its metadata. */
-#define NODE_DISKS 2u
+constexpr unsigned NODE_DISKS = 2;
 
 struct disk_figures {
     const struct node_status *node; /* borrowed */

@@ -9,17 +9,17 @@
 #include "common/sorted.h"
 
 /* Smaller rebuilds show no rate. */
-#define MEASURED_BYTES_MIN (UINT64_C(64) << 20)
+constexpr uint64_t MEASURED_BYTES_MIN = UINT64_C(64) << 20;
 
 /* Caches speed up a small rebuild. A rate above the guess therefore counts only
  * after this part of a disk, or after PROVEN_BYTES. */
-#define PROVEN_PART  10u
-#define PROVEN_BYTES (UINT64_C(256) << 30)
+constexpr unsigned PROVEN_PART = 10;
+constexpr uint64_t PROVEN_BYTES = UINT64_C(256) << 30;
 
 /* A shard is taken to have this much for each inode and object, and room to
  * grow to SHARD_BYTES_MIN. */
-#define ROW_BYTES       1024.0
-#define SHARD_BYTES_MIN 10e9
+constexpr double ROW_BYTES = 1024.0;
+constexpr double SHARD_BYTES_MIN = 10e9;
 
 /* ---------------------------------------------------------------- the basis */
 

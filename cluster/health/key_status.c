@@ -8,7 +8,7 @@
 #include "cluster/calls/key_client.h"
 #include "common/clock.h"
 
-#define QUERY_MS 2000
+constexpr int QUERY_MS = 2000;
 
 static enum key_state find_state(struct rpc_client *rpc,
                                  const struct cluster_status *status,

@@ -11,7 +11,7 @@
 
 /* A node that has started shortly before a probe may not have listened yet. A
  * mount's report also ages until its next heartbeat. */
-#define START_MARGIN_MS 3000
+constexpr int START_MARGIN_MS = 3000;
 
 /* An unreachable node shows a faulty link only if it was running. */
 static bool is_evident(const struct node_status *to,

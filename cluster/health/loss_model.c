@@ -12,10 +12,10 @@
 
 #include "cluster/map/cluster_settings.h"
 
-#define BLOCK_BYTES (256.0 * 1024)
+constexpr double BLOCK_BYTES = 256.0 * 1024;
 
 /* Without a scrub, a block rots for the life of its disk. */
-#define UNSCRUBBED_S (10 * LOSS_YEAR_S)
+constexpr double UNSCRUBBED_S = 10 * LOSS_YEAR_S;
 
 struct loss_assumptions loss_model_assume(const struct cluster_map *map)
 {

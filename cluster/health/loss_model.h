@@ -8,13 +8,13 @@
 
 #include "cluster/map/cluster_map.h"
 
-#define LOSS_YEAR_S (365.25 * 86400)
+constexpr double LOSS_YEAR_S = 365.25 * 86400;
 
 /* The most nines that are reported or can be requested. */
-#define LOSS_NINES_MAX 30u
+constexpr unsigned LOSS_NINES_MAX = 30;
 
 /* A committed change reaches all remaining replicas within this time. */
-#define LOSS_LAG_S 600u
+constexpr unsigned LOSS_LAG_S = 600;
 
 struct loss_assumptions {
     double loss_percent; /* of the nodes, each year: above 0, below 100 */

@@ -5,8 +5,8 @@
 #include <stdint.h>
 
 /* The most ids that a set stores, and that its text lists. */
-#define NODE_SET_IDS_MAX    64u
-#define NODE_SET_LISTED_MAX 8u
+constexpr unsigned NODE_SET_IDS_MAX = 64;
+constexpr unsigned NODE_SET_LISTED_MAX = 8;
 
 /* Zero it to make it empty. */
 struct node_set {

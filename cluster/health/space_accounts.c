@@ -10,7 +10,7 @@
 #include "common/feature.h"
 #include "common/sorted.h"
 
-#define CALL_MS 3000
+constexpr int CALL_MS = 3000;
 
 /* What the shards have reported. */
 struct survey {

@@ -7,7 +7,7 @@
 #include "common/sorted.h"
 
 /* With this much available, other programs' files cause no warning. */
-#define AMPLE_BYTES (UINT64_C(4) << 30)
+constexpr uint64_t AMPLE_BYTES = UINT64_C(4) << 30;
 
 /* -------------------------------------------------------------------- disks */
 

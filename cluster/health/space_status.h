@@ -4,8 +4,8 @@
 #include "cluster/health/cluster_status.h"
 #include "cluster/health/node_set.h"
 
-#define SPACE_LOW_PERCENT      20u
-#define SPACE_VERY_LOW_PERCENT 10u
+constexpr unsigned SPACE_LOW_PERCENT = 20;
+constexpr unsigned SPACE_VERY_LOW_PERCENT = 10;
 
 enum writes_state {
     WRITES_OK,

@@ -8,11 +8,11 @@
 #include "common/log.h"
 #include "common/thread/backoff.h"
 
-#define CALL_MS 5000
+constexpr int CALL_MS = 5000;
 
 /* The initial and maximum backoff after no node has issued a certificate. */
-#define RETRY_MS_MIN 4000
-#define RETRY_MS_MAX 3600000
+constexpr int RETRY_MS_MIN = 4000;
+constexpr int RETRY_MS_MAX = 3600000;
 
 static bool is_due(const struct identity *identity)
 {

@@ -7,7 +7,7 @@
 #include "common/tls/certificate.h"
 
 /* Enough for a revocation every day for 20 years. */
-#define CLUSTER_ADMINS_MAX 8192u
+constexpr unsigned CLUSTER_ADMINS_MAX = 8192;
 
 struct cluster_admin {
     char name[ROLE_NAME_SIZE];

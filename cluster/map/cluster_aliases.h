@@ -4,7 +4,7 @@
 
 #include "cluster/map/cluster_map.h"
 
-#define CLUSTER_ALIASES_MAX 4096u
+constexpr unsigned CLUSTER_ALIASES_MAX = 4096;
 
 struct cluster_alias {
     uint64_t id;

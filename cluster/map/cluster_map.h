@@ -16,8 +16,8 @@
 #include "common/tls/role.h"
 #include "proto/cluster.pb-c.h"
 
-#define CLUSTER_WEIGHT_DEFAULT 100u
-#define CLUSTER_WEIGHT_MAX     1000000u
+constexpr unsigned CLUSTER_WEIGHT_DEFAULT = 100;
+constexpr unsigned CLUSTER_WEIGHT_MAX = 1000000;
 
 struct cluster_node {
     uint32_t id;
@@ -50,7 +50,8 @@ struct cluster_class {
     uint16_t codings[EC_K_MAX + 1]; /* by k: a bit for each m */
 };
 
-#define CLUSTER_HOT_TIERS_MAX ((size_t)DISK_CLASSES * EC_K_MAX * (EC_M_MAX + 1))
+constexpr size_t CLUSTER_HOT_TIERS_MAX =
+    (size_t)DISK_CLASSES * EC_K_MAX * (EC_M_MAX + 1);
 
 struct cluster_shard {
     uint32_t id;
@@ -122,10 +123,10 @@ struct cluster_key {
 /* These bits are all set in the id of a confined client, so that its
  * certificate shows the confinement. A node whose map does not list the
  * client's restrictions denies it everything. */
-#define CLUSTER_CONFINED_BITS (UINT64_C(0xffff) << 48)
+constexpr uint64_t CLUSTER_CONFINED_BITS = UINT64_C(0xffff) << 48;
 
 /* The number of evicted sessions that a map lists. */
-#define CLUSTER_EVICTED_MAX 256u
+constexpr unsigned CLUSTER_EVICTED_MAX = 256;
 
 struct cluster_map {
     uint64_t id; /* of the cluster */

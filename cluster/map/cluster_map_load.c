@@ -23,7 +23,7 @@
 #include "common/feature.h"
 #include "common/object/ec.h"
 
-#define ID_DIGITS 16u
+constexpr unsigned ID_DIGITS = 16;
 
 /* The contents of the file. */
 struct cluster_conf {

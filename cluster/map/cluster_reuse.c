@@ -10,8 +10,8 @@
 #include "cluster/map/id_list.h"
 #include "cluster/meta/session_number.h"
 
-#define ID_PREFIX_SHIFT       48
-#define GENERATIONS_AHEAD_MAX 64u
+constexpr int ID_PREFIX_SHIFT = 48;
+constexpr unsigned GENERATIONS_AHEAD_MAX = 64;
 
 /* Unlisted clients with ids up to this one count as removed. */
 static uint64_t id_floor(const struct cluster_map *map)

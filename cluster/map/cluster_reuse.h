@@ -7,8 +7,8 @@
 
 /* An element of ClusterMap.reuses has its count in these bits. Above them is 0,
  * or 1 + the generation of a volume that a restore has brought back. */
-#define REUSE_COUNT_BITS 20u
-#define REUSE_COUNT_MAX  ((1u << REUSE_COUNT_BITS) - 1)
+constexpr unsigned REUSE_COUNT_BITS = 20;
+constexpr unsigned REUSE_COUNT_MAX = (1u << REUSE_COUNT_BITS) - 1;
 
 static inline bool cluster_reuse_is_confined(uint64_t id)
 {

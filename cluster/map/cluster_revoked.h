@@ -10,7 +10,7 @@
 #include "common/feature.h"
 
 /* Of each list. The oldest entry makes room, so a revocation never fails. */
-#define CLUSTER_REVOKED_MAX 4096u
+constexpr unsigned CLUSTER_REVOKED_MAX = 4096;
 
 /* In these queries, `all` may be NULL. Find a key or a web identity by its
  * generated id, or return NULL. */

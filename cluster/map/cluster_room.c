@@ -5,14 +5,14 @@
 
 #include "cluster/map/cluster_space.h"
 
-#define QUERY_MS 500
+constexpr int QUERY_MS = 500;
 
 /* An object takes at most this part of the capacity, in whole steps of the
  * largest stripe, or else of an ordinary one. Its copy then fits into the part
  * of the reserve that is for compaction, even on full nodes. */
-#define OBJECT_PART 512u
-#define LARGE_STEP  (UINT64_C(4) << 20)
-#define SMALL_STEP  (UINT64_C(1) << 20)
+constexpr unsigned OBJECT_PART = 512;
+constexpr uint64_t LARGE_STEP = UINT64_C(4) << 20;
+constexpr uint64_t SMALL_STEP = UINT64_C(1) << 20;
 
 static uint64_t choose_object_size(uint64_t total)
 {

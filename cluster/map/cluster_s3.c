@@ -9,7 +9,7 @@
 #include "proto/wire.h"
 
 /* The last second of the year 9999. */
-#define EXPIRY_S_MAX INT64_C(253402300799)
+constexpr int64_t EXPIRY_S_MAX = 253402300799;
 
 bool cluster_s3_is_user(const struct cluster_client_entry *client)
 {

@@ -12,14 +12,20 @@
 #include "common/crypto/access_key.h"
 #include "common/err.h"
 
-#define CLUSTER_S3_KEYS_MAX       100u        /* of a user */
-#define CLUSTER_S3_WEBS_MAX       16u         /* web identities of a user */
-#define CLUSTER_S3_NAME_SIZE_MAX  512u        /* an issuer, audience or claim */
-#define CLUSTER_S3_TEXT_SIZE_MAX  (20u << 10) /* a policy, key set or CA */
-#define CLUSTER_S3_TOTAL_SIZE_MAX (1u << 20)  /* the identities of a map */
+constexpr unsigned CLUSTER_S3_KEYS_MAX = 100; /* of a user */
+constexpr unsigned CLUSTER_S3_WEBS_MAX = 16;  /* web identities of a user */
+
+/* An issuer, audience or claim. */
+constexpr unsigned CLUSTER_S3_NAME_SIZE_MAX = 512;
+
+/* A policy, key set or CA. */
+constexpr unsigned CLUSTER_S3_TEXT_SIZE_MAX = 20u << 10;
+
+/* The identities of a map. */
+constexpr unsigned CLUSTER_S3_TOTAL_SIZE_MAX = 1u << 20;
 
 /* The longest life of a temporary key. */
-#define CLUSTER_S3_SESSION_S_MAX 43200u /* 12 hours */
+constexpr unsigned CLUSTER_S3_SESSION_S_MAX = 43200; /* 12 hours */
 
 bool cluster_s3_is_user(const struct cluster_client_entry *client);
 
@@ -57,7 +63,7 @@ MUST_CHECK int cluster_s3_validate(const char *name,
  * ones, because the entry of a removed client is soon dropped. So a stream in
  * the other direction can remove the original, and an older stream cannot bring
  * the user back. */
-#define CLUSTER_S3_REMOVED_MAX 2048u
+constexpr unsigned CLUSTER_S3_REMOVED_MAX = 2048;
 
 /* Call this before the S3 access of `client` is replaced by `next`, which is
  * NULL for a removal. Errors: -ENOMEM */

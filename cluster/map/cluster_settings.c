@@ -8,7 +8,7 @@
 #include "common/suggestion.h"
 
 /* The only setting that is not one integer of the map. */
-#define POLICY GABION__SETTING__SETTING_POLICY
+constexpr int POLICY = GABION__SETTING__SETTING_POLICY;
 
 struct row {
     struct setting setting;

@@ -11,11 +11,11 @@
 #include "proto/metadata.pb-c.h"
 
 /* The settings are numbered without gaps. */
-#define CLUSTER_SETTING_FIRST GABION__SETTING__SETTING_POLICY
-#define CLUSTER_SETTING_LAST  (GABION__SETTING__SETTING_END - 1)
+constexpr int CLUSTER_SETTING_FIRST = GABION__SETTING__SETTING_POLICY;
+constexpr int CLUSTER_SETTING_LAST = GABION__SETTING__SETTING_END - 1;
 
 /* The longest maintenance of a node: 30 days. */
-#define CLUSTER_MAINTENANCE_S_MAX 2592000u
+constexpr unsigned CLUSTER_MAINTENANCE_S_MAX = 2592000;
 
 /* These settings, whose target is a struct cluster_map. */
 extern const struct setting_table cluster_settings;

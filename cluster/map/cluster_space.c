@@ -9,7 +9,7 @@
 #include "common/sorted.h"
 #include "proto/stubs.pb-c.h"
 
-#define QUERY_MS 2000
+constexpr int QUERY_MS = 2000;
 
 void cluster_space_clear(struct cluster_space *space)
 {

@@ -16,7 +16,7 @@
 
 /* A disk with fewer bytes available is reported as full. It never reaches 0,
  * because it refuses the first block or commit that does not fit. */
-#define CLUSTER_SPACE_FULL_BYTES (UINT64_C(1) << 20)
+constexpr uint64_t CLUSTER_SPACE_FULL_BYTES = UINT64_C(1) << 20;
 
 /* The space of a node that receives new blocks. */
 struct node_space {

@@ -11,8 +11,8 @@
 
 /* How long an unused connection stays open in a large cluster. Programs wait
  * for the handshakes of a client, so it keeps its own for longer. */
-#define NODE_IDLE_MS   20000
-#define CLIENT_IDLE_MS 120000
+constexpr int NODE_IDLE_MS = 20000;
+constexpr int CLIENT_IDLE_MS = 120000;
 
 /* path_directory.find */
 static const char *find_address(void *context, uint32_t id)

@@ -9,8 +9,8 @@
 #include "proto/cluster.pb-c.h"
 
 /* How many faults a node reports, and a mount or a gateway. */
-#define LINK_FAULTS_MAX       32u
-#define LINK_FAULTS_MOUNT_MAX 8u
+constexpr unsigned LINK_FAULTS_MAX = 32;
+constexpr unsigned LINK_FAULTS_MOUNT_MAX = 8;
 
 /* Watch the paths to the nodes of `map`, unless a newer map has been passed.
  * `self` is the id of the calling node, or 0. When out of memory, some paths

@@ -5,8 +5,8 @@
 #include <zstd.h>
 
 /* The window holds both maps. */
-#define WINDOW_LOG      26
-#define PACKED_SIZE_MAX (1u << (WINDOW_LOG - 1))
+constexpr int WINDOW_LOG = 26;
+constexpr unsigned PACKED_SIZE_MAX = 1u << (WINDOW_LOG - 1);
 
 /* The result has no `data` when out of memory. */
 static ProtobufCBinaryData pack(const Gabion__ClusterMap *map)

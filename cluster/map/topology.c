@@ -5,7 +5,7 @@
 #include "cluster/map/id_list.h"
 
 /* 2^32 divided by the golden ratio, whose multiples are spread most evenly. */
-#define GOLDEN UINT64_C(0x9e3779b9)
+constexpr uint64_t GOLDEN = 0x9e3779b9;
 
 /* Such a map has no incarnations. */
 static bool is_from_conf(const struct cluster_map *map)

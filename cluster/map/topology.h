@@ -11,9 +11,10 @@
 
 #include "cluster/map/cluster_map.h"
 
-#define TOPOLOGY_SMALL_MAX 32u /* nodes */
-#define TOPOLOGY_FAN_OUT \
-    8u /* children in the tree, and successors in the ring */
+constexpr unsigned TOPOLOGY_SMALL_MAX = 32; /* nodes */
+
+/* Children in the tree, and successors in the ring. */
+constexpr unsigned TOPOLOGY_FAN_OUT = 8;
 
 bool topology_is_large(const struct cluster_map *map);
 

@@ -12,7 +12,7 @@
 
 /* Names get numbers from 2^30 to 2^31, away from the small ones that
  * administrators choose, and from the large ones that hosts get. */
-#define NAMED_FIRST (UINT32_C(1) << 30)
+constexpr uint32_t NAMED_FIRST = UINT32_C(1) << 30;
 
 int zone_parse(const char *text, struct zone *ret_zone, struct errmsg *msg)
 {

@@ -9,7 +9,7 @@
 #include "common/err.h"
 
 /* Buffer size for any zone as text, including the NUL. */
-#define ZONE_NAME_SIZE 40
+constexpr int ZONE_NAME_SIZE = 40;
 
 struct zone {
     uint32_t number;           /* 0: no zone */

@@ -13,7 +13,7 @@
 #include "proto/metadata.pb-c.h"
 
 /* No file has a byte at this offset. */
-#define BYTE_SET_END ((uint64_t)INT64_MAX)
+constexpr uint64_t BYTE_SET_END = (uint64_t)INT64_MAX;
 
 #define BYTE_SET_ALL ((struct byte_set){ .end = BYTE_SET_END })
 

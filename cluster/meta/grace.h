@@ -3,4 +3,4 @@
 
 /* The time in which a shorter retention of the trash or of snapshots can be
  * taken back. Messages and the manual call it a day. */
-#define RETENTION_GRACE_MS 86400000
+constexpr int RETENTION_GRACE_MS = 86400000;

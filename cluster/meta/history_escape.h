@@ -3,10 +3,10 @@
  */
 #pragma once
 
-#define HISTORY_LOW_ESCAPE    '!'
-#define HISTORY_LOW_SHIFT     64
-#define HISTORY_SLASH_ESCAPE  '.'
-#define HISTORY_SLASH_ESCAPED '_'
+constexpr int HISTORY_LOW_ESCAPE = '!';
+constexpr int HISTORY_LOW_SHIFT = 64;
+constexpr int HISTORY_SLASH_ESCAPE = '.';
+constexpr int HISTORY_SLASH_ESCAPED = '_';
 
 /* Write one or two bytes to `code`, and return their end. */
 static inline char *history_escape(char byte, char *code)

@@ -17,15 +17,15 @@
 #include "cluster/validate/validate.h"
 #include "common/object_id.h"
 
-#define INO_SLOT_SHIFT  53
-#define INO_REALM_SHIFT 41
+constexpr int INO_SLOT_SHIFT = 53;
+constexpr int INO_REALM_SHIFT = 41;
 
 /* The root of the whole filesystem: slot 0, sequence 1. */
-#define FILESYSTEM_ROOT UINT64_C(1)
+constexpr uint64_t FILESYSTEM_ROOT = 1;
 
 /* How many sequence numbers a mount reserves at a time. It reserves the next
  * range when half of them are used. */
-#define INO_RANGE 16384u
+constexpr unsigned INO_RANGE = 16384;
 
 static inline unsigned ino_slot(uint64_t ino)
 {

@@ -1,5 +1,5 @@
 /* The limits of MountReport.mapped. */
 #pragma once
 
-#define MAPPED_FILES_MAX 32u
-#define MAPPED_PATH_SIZE 256u /* with the final NUL */
+constexpr unsigned MAPPED_FILES_MAX = 32;
+constexpr unsigned MAPPED_PATH_SIZE = 256; /* with the final NUL */

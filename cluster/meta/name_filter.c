@@ -6,7 +6,7 @@
 #include "common/mix64.h"
 
 /* Each name sets one bit in each of the positions of a byte. */
-#define N_BITS 8u
+constexpr unsigned N_BITS = 8;
 
 uint32_t name_filter_hash(const void *name, size_t length)
 {

@@ -9,10 +9,10 @@
 
 /* At this size, a filter errs for about one absent name in 1,700. With twice as
  * many names, it errs for one in 40. */
-#define NAME_FILTER_BYTES_PER_NAME 2u
+constexpr unsigned NAME_FILTER_BYTES_PER_NAME = 2;
 
 /* The limit on LookupRequest.range_limit. */
-#define NAME_FILTER_RANGE_MAX 4096u
+constexpr unsigned NAME_FILTER_RANGE_MAX = 4096;
 
 uint32_t name_filter_hash(const void *name, size_t length);
 

@@ -7,8 +7,8 @@
 #include "common/object_id.h"
 #include "proto/metadata.pb-c.h"
 
-#define OBJECT_CLAIM_SKIPPED_MAX \
-    (OBJECT_CLASSES * ((OBJECT_SESSION_SHARD >> OBJECT_REALM_SHIFT) + 2) - 1)
+constexpr uint64_t OBJECT_CLAIM_SKIPPED_MAX =
+    OBJECT_CLASSES * ((OBJECT_SESSION_SHARD >> OBJECT_REALM_SHIFT) + 2) - 1;
 
 static inline void object_claim_set_session(Gabion__ClaimObject *claim,
                                             uint64_t session)

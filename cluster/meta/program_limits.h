@@ -1,4 +1,4 @@
 /* The limit of RenewSharesRequest.program. */
 #pragma once
 
-#define RUNNING_PROGRAMS_MAX 1024u
+constexpr unsigned RUNNING_PROGRAMS_MAX = 1024;

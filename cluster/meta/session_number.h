@@ -8,11 +8,11 @@
 
 #include <stdint.h>
 
-#define SESSION_CONFINED 0x8000u
-#define SESSION_LOW_BITS 0xffffu
+constexpr unsigned SESSION_CONFINED = 0x8000;
+constexpr unsigned SESSION_LOW_BITS = 0xffff;
 
 /* A restore or a recovery advances session numbers at least this far. */
-#define SESSION_SKIP_MIN (UINT64_C(1) << 32)
+constexpr uint64_t SESSION_SKIP_MIN = UINT64_C(1) << 32;
 
 /* Return the confined client that owns the session, or 0 if the owner is not
  * confined. */
@@ -36,5 +36,5 @@ static inline uint64_t session_number_from(uint64_t next, uint32_t client)
 
 /* Maximum sessions of one confined client, and of all other clients
  * together. */
-#define SESSIONS_OF_CLIENT_MAX 256u
-#define SESSIONS_OF_OTHERS_MAX 4096u
+constexpr unsigned SESSIONS_OF_CLIENT_MAX = 256;
+constexpr unsigned SESSIONS_OF_OTHERS_MAX = 4096;

@@ -6,7 +6,7 @@
 #include "common/object/policy.h"
 #include "proto/stubs.pb-c.h"
 
-#define PAGE_EXTENTS 4096u
+constexpr unsigned PAGE_EXTENTS = 4096;
 
 struct stored_coding stored_coding_begin(const Gabion__Attr *attr,
                                          uint32_t default_policy)

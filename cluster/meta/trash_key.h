@@ -7,10 +7,10 @@
 
 #include "cluster/validate/validate.h"
 
-#define TRASH_KEY_MAX (sizeof(uint64_t) + NAME_LENGTH_MAX)
+constexpr size_t TRASH_KEY_MAX = sizeof(uint64_t) + NAME_LENGTH_MAX;
 
 /* The most entries or rules in one message. */
-#define TRASH_PAGE_MAX 1024u
+constexpr unsigned TRASH_PAGE_MAX = 1024;
 
 static inline bool trash_key_is_valid(const ProtobufCBinaryData *key)
 {

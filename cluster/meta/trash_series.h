@@ -6,8 +6,8 @@
 
 #include <stdint.h>
 
-#define TRASH_SERIES_FLAG    (INT64_C(1) << 62)
-#define TRASH_SERIES_PROGRAM INT64_C(0x3fff)
+constexpr int64_t TRASH_SERIES_FLAG = INT64_C(1) << 62;
+constexpr int64_t TRASH_SERIES_PROGRAM = 0x3fff;
 
 /* Returns 0, which is no series, if a wrong clock is out of range. */
 static inline int64_t trash_series_of(int64_t began_ns, uint32_t program)

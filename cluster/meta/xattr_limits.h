@@ -3,11 +3,11 @@
  * frame of a stream. */
 #pragma once
 
-#define XATTRS_MAX 1024u
+constexpr unsigned XATTRS_MAX = 1024;
 
 /* The bytes of all names, with a NUL each. */
-#define XATTR_NAMES_SIZE_MAX 65536u
+constexpr unsigned XATTR_NAMES_SIZE_MAX = 65536;
 
 /* A value of more than XATTR_SMALL_MAX bytes is *large*. */
-#define XATTR_SMALL_MAX  512u
-#define XATTRS_LARGE_MAX 256u
+constexpr unsigned XATTR_SMALL_MAX = 512;
+constexpr unsigned XATTRS_LARGE_MAX = 256;

@@ -12,18 +12,18 @@
 #include "common/rpc/rpc_distance.h"
 #include "proto/stubs.pb-c.h"
 
-#define CALL_MS   1000
-#define LEADER_MS 6000 /* longer than an election */
-#define FLUSH_MS  5000
-#define RETRY_MS  30000 /* no attempt begins later */
+constexpr int CALL_MS = 1000;
+constexpr int LEADER_MS = 6000; /* longer than an election */
+constexpr int FLUSH_MS = 5000;
+constexpr int RETRY_MS = 30000; /* no attempt begins later */
 
 /* A pause ends after this time, in case its owner or a leader has failed. The
  * time doubles after each attempt for which it was too short. */
-#define PAUSE_MS_MIN 500u
-#define PAUSE_MS_MAX 4000u
+constexpr unsigned PAUSE_MS_MIN = 500;
+constexpr unsigned PAUSE_MS_MAX = 4000;
 
 /* A pause lasts about so many round trips between distant nodes. */
-#define PAUSE_ROUND_TRIPS 6u
+constexpr unsigned PAUSE_ROUND_TRIPS = 6;
 
 /* Step 3. */
 struct polling {

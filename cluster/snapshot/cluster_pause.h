@@ -27,7 +27,7 @@
 #include "cluster/calls/leader_call.h"
 #include "common/err.h"
 
-#define CLUSTER_PAUSE_LATE_MAX 16u
+constexpr unsigned CLUSTER_PAUSE_LATE_MAX = 16;
 
 /* Zero it, and set the fields up to `context`. The callbacks return -EAGAIN to
  * have the attempt repeated, as are those that fail because a leader changes.

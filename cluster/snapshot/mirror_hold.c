@@ -5,7 +5,7 @@
 
 #include "cluster/snapshot/snapshot_rules.h"
 
-#define PATIENCE_MS (INT64_C(24) * 3600 * 1000)
+constexpr int64_t PATIENCE_MS = INT64_C(24) * 3600 * 1000;
 
 bool mirror_hold_is_of_mirror(const char *hold)
 {

@@ -2,12 +2,12 @@
 
 #include "common/mix64.h"
 
-#define N_STAMPS 40000
+constexpr int N_STAMPS = 40000;
 
 /* A stamp is a range of nanoseconds, because a commit whose time is not above
  * the file's ctime increments that. */
-#define STAMP_NS  INT64_C(250)
-#define PERIOD_NS (N_STAMPS * STAMP_NS)
+constexpr int64_t STAMP_NS = 250;
+constexpr int64_t PERIOD_NS = N_STAMPS * STAMP_NS;
 
 uint32_t op_stamp_of(uint64_t seed)
 {

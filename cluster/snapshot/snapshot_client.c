@@ -10,11 +10,11 @@
 #include "common/clock.h"
 #include "common/random.h"
 
-#define LEADER_MS 8000
+constexpr int LEADER_MS = 8000;
 
 /* After this time a change is repeated, at whichever node leads by then. */
-#define ATTEMPT_MS 15000
-#define ATTEMPTS   6
+constexpr int ATTEMPT_MS = 15000;
+constexpr int ATTEMPTS = 6;
 
 /* A call to the leader of shard 0, which is presumed to be `leader`. */
 static struct leader_call call_of(const struct snapshot_client *client,

@@ -9,16 +9,16 @@
 #include "cluster/map/id_list.h"
 #include "cluster/validate/validate.h"
 
-#define HOUR_MS  INT64_C(3600000)
-#define DAY_MS   (24 * HOUR_MS)
-#define GRACE_MS 60000 /* for a scheduled snapshot to be taken */
+constexpr int64_t HOUR_MS = 3600000;
+constexpr int64_t DAY_MS = 24 * HOUR_MS;
+constexpr int GRACE_MS = 60000; /* for a scheduled snapshot to be taken */
 
 /* Realms that all snapshots list together. A shard's list must fit a message.
  */
-#define COVERED_MAX (2u << 20)
+constexpr unsigned COVERED_MAX = 2u << 20;
 
 /* 1970 began on a Thursday. */
-#define SINCE_MONDAY_MS (3 * DAY_MS)
+constexpr int64_t SINCE_MONDAY_MS = 3 * DAY_MS;
 
 enum period {
     PERIOD_HOUR,

@@ -12,14 +12,14 @@
 #include "common/err.h"
 #include "proto/snapshot.pb-c.h"
 
-#define SNAPSHOTS_MAX              16384u /* but see enum snapshot_rank */
-#define SNAPSHOTS_PER_SCHEDULE_MAX 1023u
-#define SNAPSHOT_SCHEDULES_MAX     1024u
-#define SNAPSHOT_CHANGES_MAX       64u /* in a ChangeHistoryRequest */
-#define SNAPSHOT_HOLDS_MAX         16u
-#define SNAPSHOT_SUCCESSIONS_MAX   512u
-#define SNAPSHOT_LOCK_S_MAX        (3653u * 86400u)
-#define SNAPSHOT_EVERY_S_MAX       (365u * 86400u)
+constexpr unsigned SNAPSHOTS_MAX = 16384; /* but see enum snapshot_rank */
+constexpr unsigned SNAPSHOTS_PER_SCHEDULE_MAX = 1023;
+constexpr unsigned SNAPSHOT_SCHEDULES_MAX = 1024;
+constexpr unsigned SNAPSHOT_CHANGES_MAX = 64; /* in a ChangeHistoryRequest */
+constexpr unsigned SNAPSHOT_HOLDS_MAX = 16;
+constexpr unsigned SNAPSHOT_SUCCESSIONS_MAX = 512;
+constexpr unsigned SNAPSHOT_LOCK_S_MAX = 3653u * 86400u;
+constexpr unsigned SNAPSHOT_EVERY_S_MAX = 365u * 86400u;
 
 /* Check the name of a snapshot or hold, which `what` specifies.
  * Errors: -EINVAL, described in `msg` */
@@ -102,10 +102,12 @@ void snapshot_schedule_keep(const Gabion__SnapshotSchedule *schedule,
 /* ------------------------------------------------------------------ mirrors */
 
 #define MIRROR_HOLD_PREFIX "mirror-"
-#define MIRROR_HELD_MAX    16u /* snapshots of a directory with such holds */
+
+/* Snapshots of a directory with such holds. */
+constexpr unsigned MIRROR_HELD_MAX = 16;
 
 /* snapshot_schedule_deadline() of a mirror, which is never missed. */
-#define MIRROR_DEADLINE INT64_MAX
+constexpr int64_t MIRROR_DEADLINE = INT64_MAX;
 
 /* Whether the name of one of the snapshot's holds begins with `prefix`. */
 bool snapshot_has_hold(const Gabion__Snapshot *snapshot, const char *prefix);

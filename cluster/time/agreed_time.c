@@ -13,31 +13,31 @@
 #include "common/thread/lock_guard.h"
 #include "common/thread/worker.h"
 
-#define NS_PER_MS INT64_C(1000000)
+constexpr int64_t NS_PER_MS = 1000000;
 
 /* The time between measurements. A node sends at most about one request per
  * second, whatever the size of the cluster. */
-#define CLIENT_PERIOD_MS   INT64_C(30000)
-#define NODE_PERIOD_MS_MIN INT64_C(5000)
-#define PERIOD_MS_PER_NODE INT64_C(1000)
+constexpr int64_t CLIENT_PERIOD_MS = 30000;
+constexpr int64_t NODE_PERIOD_MS_MIN = 5000;
+constexpr int64_t PERIOD_MS_PER_NODE = 1000;
 
 /* After a change, the time between measurements doubles from this. */
-#define PAUSE_MS_MIN INT64_C(500)
+constexpr int64_t PAUSE_MS_MIN = 500;
 
 /* While too few hosts reply, a result stays valid for this many periods. */
-#define VALID_PERIODS 6
+constexpr int VALID_PERIODS = 6;
 
 /* See agreed_time_refresh(). */
-#define FRESH_MS 1000
+constexpr int FRESH_MS = 1000;
 
 /* A change of the wall clock by more than STEP_NS causes a measurement. Each
  * query checks for that, and a node also checks every WATCH_MS. */
-#define STEP_NS  (1000 * NS_PER_MS)
-#define WATCH_MS INT64_C(1000)
+constexpr int64_t STEP_NS = 1000 * NS_PER_MS;
+constexpr int64_t WATCH_MS = 1000;
 
 /* A result that differs less from the last one is noise. Keeping the last one
  * keeps the times of files in order. */
-#define NOISE_NS (20 * NS_PER_MS)
+constexpr int64_t NOISE_NS = 20 * NS_PER_MS;
 
 /* Times in milliseconds are those of clock_boot_ms(). */
 struct agreed_time {

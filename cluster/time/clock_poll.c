@@ -11,22 +11,22 @@
 #include "common/rpc_address.h"
 #include "proto/stubs.pb-c.h"
 
-#define NS_PER_MS INT64_C(1000000)
+constexpr int64_t NS_PER_MS = 1000000;
 
 /* Calls are cancelled before this deadline. A timeout would count against a
  * node that is merely too slow for a measurement. */
-#define DEADLINE_MS 10000
+constexpr int DEADLINE_MS = 10000;
 
 /* Later times, after the year 2223, could overflow. */
-#define TIME_NS_MAX INT64_C(8000000000000000000)
+constexpr int64_t TIME_NS_MAX = 8000000000000000000;
 
 /* The nodes in the two samples of a large cluster, including the caller. */
-#define SAMPLE_SMALL (TOPOLOGY_FAN_OUT + 1)
-#define SAMPLE_WIDE  (TOPOLOGY_SMALL_MAX + 1)
+constexpr unsigned SAMPLE_SMALL = TOPOLOGY_FAN_OUT + 1;
+constexpr unsigned SAMPLE_WIDE = TOPOLOGY_SMALL_MAX + 1;
 
 /* While a cluster starts, few nodes reply. A node therefore widens its sample
  * for lack of replies only after so many failures. */
-#define FAILURES_TOLERATED 4u
+constexpr unsigned FAILURES_TOLERATED = 4;
 
 /* The request to one node. The readings are relative to clock_boot_ns(). */
 struct query {

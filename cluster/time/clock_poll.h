@@ -8,7 +8,7 @@
 #include "common/rpc/rpc_client.h"
 
 /* A reply that takes longer is too inexact, and is not awaited. */
-#define CLOCK_POLL_MS 1000
+constexpr int CLOCK_POLL_MS = 1000;
 
 /* The state of a caller that measures repeatedly. */
 struct clock_poll {

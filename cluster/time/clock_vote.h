@@ -14,7 +14,7 @@
 
 /* Clocks agree if they are within this of each other. It is generous, so that a
  * cluster whose clocks merely drift still renews its certificates. */
-#define CLOCK_VOTE_SPREAD_NS INT64_C(60000000000)
+constexpr int64_t CLOCK_VOTE_SPREAD_NS = 60000000000;
 
 /* One node's clock. */
 struct clock_reading {

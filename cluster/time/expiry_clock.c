@@ -5,7 +5,7 @@
 #include <sys/param.h>
 
 /* A smaller difference may be an error of the measurement. */
-#define JUMP_MS_MIN 1000
+constexpr int JUMP_MS_MIN = 1000;
 
 void expiry_clock_raise(struct expiry_clock *clock, int64_t time_ms)
 {

@@ -12,18 +12,18 @@
 #include <stdint.h>
 
 /* Messages and the manual call it a day. */
-#define EXPIRY_CLOCK_WAIT_MS INT64_C(86400000)
+constexpr int64_t EXPIRY_CLOCK_WAIT_MS = 86400000;
 
 /* Jumps count at once while their sum is within this, so that a reboot delays
  * nothing. */
-#define EXPIRY_CLOCK_TOLERANCE_MS INT64_C(300000)
+constexpr int64_t EXPIRY_CLOCK_TOLERANCE_MS = 300000;
 
 /* For this much running time, the clock ignores an agreed time that is before
  * it by more than the tolerance. */
-#define EXPIRY_CLOCK_STALE_MS INT64_C(3600000)
+constexpr int64_t EXPIRY_CLOCK_STALE_MS = 3600000;
 
 /* A further jump joins the newest one, which then waits again. */
-#define EXPIRY_CLOCK_JUMPS_MAX 16u
+constexpr unsigned EXPIRY_CLOCK_JUMPS_MAX = 16;
 
 struct expiry_clock {
     int64_t time_ms; /* without the jumps; 0: it is not set */

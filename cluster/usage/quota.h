@@ -5,21 +5,21 @@
 
 #include "proto/metadata.pb-c.h"
 
-#define QUOTAS_MAX       16384u              /* in a cluster */
-#define QUOTA_AMOUNT_MAX (UINT64_C(1) << 60) /* bytes or files */
+constexpr unsigned QUOTAS_MAX = 16384;                   /* in a cluster */
+constexpr uint64_t QUOTA_AMOUNT_MAX = UINT64_C(1) << 60; /* bytes or files */
 
 /* How long a client may rely on an allowance and on the list of quotas, from
  * when it sent the request. */
-#define QUOTA_TERM_MS 2000
+constexpr int QUOTA_TERM_MS = 2000;
 
 /* How long a session holds its amount without a further claim. */
-#define QUOTA_HOLD_MS 10000
+constexpr int QUOTA_HOLD_MS = 10000;
 
 /* From this share of a limit on, a quota is reported as nearly used up. */
-#define QUOTA_WARNING_SHARE 0.9
+constexpr double QUOTA_WARNING_SHARE = 0.9;
 
 /* This many bytes of an inode's xattr names and values do not count. */
-#define QUOTA_XATTRS_FREE 4096u
+constexpr unsigned QUOTA_XATTRS_FREE = 4096;
 
 struct quota_amount {
     uint64_t bytes;

@@ -13,7 +13,7 @@
 #include "common/sorted.h"
 #include "proto/wire.h"
 
-#define POLL_US 20000
+constexpr int POLL_US = 20000;
 
 static int send_to_usage(struct stub_route route,
                          const struct rpc_method *method,

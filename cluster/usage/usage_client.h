@@ -10,7 +10,7 @@
 #include "cluster/validate/validate.h"
 #include "proto/usage.pb-c.h"
 
-#define USAGE_DIRECTORIES_MAX 1024u /* in a request */
+constexpr unsigned USAGE_DIRECTORIES_MAX = 1024; /* in a request */
 
 /* Set the first fields, and zero the rest. */
 struct usage_client {

@@ -11,63 +11,65 @@
 #include "proto/raft.pb-c.h"
 
 /* Longest name of a directory entry or xattr, and longest xattr value. */
-#define NAME_LENGTH_MAX    255u
-#define XATTR_VALUE_MAX    65536u
-#define SYMLINK_LENGTH_MAX 4095u
-#define LINKS_MAX          65000u /* hard links per file */
-#define OP_SEEN_MAX        2u     /* Op.seen */
-#define BLOCK_LENGTH_MAX   (1u << 20)
-#define STRIPES_MAX        (OBJECT_SIZE_MAX / 4096u)
-#define METADATA_SLOTS     1024u
-#define LOAN_OBJECTS_MAX   1024u /* per LendObjects or Clone op */
-#define SHARDS_MAX         128u  /* an object id has 7 bits for its shard */
-#define MAP_CLIENTS_MAX    2048u
-#define CLIENT_OPS_MIN     10u
-#define CLIENT_BYTES_MIN   ((uint64_t)1 << 20)
-#define CLIENT_BYTES_MAX   ((uint64_t)1 << 50)
-#define REPLICAS_MAX       15u
+constexpr unsigned NAME_LENGTH_MAX = 255;
+constexpr unsigned XATTR_VALUE_MAX = 65536;
+constexpr unsigned SYMLINK_LENGTH_MAX = 4095;
+constexpr unsigned LINKS_MAX = 65000; /* hard links per file */
+constexpr unsigned OP_SEEN_MAX = 2;   /* Op.seen */
+constexpr unsigned BLOCK_LENGTH_MAX = 1u << 20;
+constexpr unsigned STRIPES_MAX = OBJECT_SIZE_MAX / 4096u;
+constexpr unsigned METADATA_SLOTS = 1024;
+constexpr unsigned LOAN_OBJECTS_MAX = 1024; /* per LendObjects or Clone op */
+constexpr unsigned SHARDS_MAX = 128; /* an object id has 7 bits for its shard */
+constexpr unsigned MAP_CLIENTS_MAX = 2048;
+constexpr unsigned CLIENT_OPS_MIN = 10;
+constexpr uint64_t CLIENT_BYTES_MIN = (uint64_t)1 << 20;
+constexpr uint64_t CLIENT_BYTES_MAX = (uint64_t)1 << 50;
+constexpr unsigned REPLICAS_MAX = 15;
 
 /* Maximum number of groups in one TermCheck request. */
-#define TERM_CHECK_GROUPS_MAX 1024u
+constexpr unsigned TERM_CHECK_GROUPS_MAX = 1024;
 
 /* Maximum number of abandoned ops that one op can list (Op.given_up). */
-#define OP_ABANDONED_MAX 512u
+constexpr unsigned OP_ABANDONED_MAX = 512;
 
 /* Maximum number of leases in one GiveLeases. */
-#define GIVE_LEASES_MAX 4096u
-#define NOTE_READS_MAX  4096u
+constexpr unsigned GIVE_LEASES_MAX = 4096;
+constexpr unsigned NOTE_READS_MAX = 4096;
 
 /* See RenewSharesRequest, RenewSharesReply and GetLayoutRequest. */
-#define SHARED_LEASE_TERM_MS     3000
-#define SHARED_LEASE_RECALLS_MAX 1024u
-#define LAYOUTS_ALSO_MAX         64u
-#define XATTRS_ALSO_MAX          64u
+constexpr int SHARED_LEASE_TERM_MS = 3000;
+constexpr unsigned SHARED_LEASE_RECALLS_MAX = 1024;
+constexpr unsigned LAYOUTS_ALSO_MAX = 64;
+constexpr unsigned XATTRS_ALSO_MAX = 64;
 
 /* See InspectRequest, ListByNameRequest and Annotate. */
-#define ANNOTATION_SIZE_MAX (512u << 10)
-#define INSPECT_QUERIES_MAX 64u
-#define INSPECT_EXTENTS_MAX 8192u
-#define LIST_ENTRIES_MAX    4096u
-#define LIST_BOUND_SIZE_MAX (NAME_LENGTH_MAX + 1) /* of `from` and `prefix` */
+constexpr unsigned ANNOTATION_SIZE_MAX = 512u << 10;
+constexpr unsigned INSPECT_QUERIES_MAX = 64;
+constexpr unsigned INSPECT_EXTENTS_MAX = 8192;
+constexpr unsigned LIST_ENTRIES_MAX = 4096;
+
+/* Of `from` and `prefix`. */
+constexpr unsigned LIST_BOUND_SIZE_MAX = NAME_LENGTH_MAX + 1;
 
 /* Maximum parts per transaction, steps per part, and attributes per result. */
-#define TXN_PARTS_MAX   16u
-#define TXN_STEPS_MAX   8u
-#define TXN_RESULTS_MAX 4u
+constexpr unsigned TXN_PARTS_MAX = 16;
+constexpr unsigned TXN_STEPS_MAX = 8;
+constexpr unsigned TXN_RESULTS_MAX = 4;
 
 /* Maximum ops and steps of a transaction that is a batch. */
-#define TXN_BATCH_OPS_MAX   256u
-#define TXN_BATCH_STEPS_MAX 1024u
+constexpr unsigned TXN_BATCH_OPS_MAX = 256;
+constexpr unsigned TXN_BATCH_STEPS_MAX = 1024;
 
 /* Maximum number of inodes in GetAttrRequest.also. */
-#define ATTRS_ALSO_MAX 4096u
+constexpr unsigned ATTRS_ALSO_MAX = 4096;
 
 /* ReadDir: the limits of `also`, `changed` and `subtree_limit`, and the number
  * of entries that each directory of a subtree counts as, besides its own. */
-#define DIRS_ALSO_MAX       256u
-#define DIR_CHANGES_MAX     4096u
-#define SUBTREE_ENTRIES_MAX 4096u
-#define SUBTREE_DIR_COST    4u
+constexpr unsigned DIRS_ALSO_MAX = 256;
+constexpr unsigned DIR_CHANGES_MAX = 4096;
+constexpr unsigned SUBTREE_ENTRIES_MAX = 4096;
+constexpr unsigned SUBTREE_DIR_COST = 4;
 
 /* Kinds of TxnStep, as metadata.proto numbers them. */
 enum txn_step {
@@ -83,7 +85,7 @@ enum txn_step {
 
 /* Maximum number of objects in one JudgeObjects request, and the verdicts as
  * metadata.proto numbers them. */
-#define CLASSIFY_OBJECTS_MAX 1024u
+constexpr unsigned CLASSIFY_OBJECTS_MAX = 1024;
 enum object_state {
     OBJECT_HEALTHY = 1,
     OBJECT_MISPLACED,
@@ -158,7 +160,7 @@ MUST_CHECK int validate_list_by_name_reply(
     struct errmsg *msg);
 
 /* Most objects or inodes in one ListObjects, FindExtents or FindNames. */
-#define FIND_MAX 1024u
+constexpr unsigned FIND_MAX = 1024;
 
 /* Validate the reply to a request for the objects after `after` (NULL: all). */
 MUST_CHECK int validate_objects_list(const Gabion__ListObjectsReply *reply,

@@ -8,17 +8,18 @@
 #include "cluster/validate/validate.h"
 #include "common/op_flags.h"
 
-#define FILE_OFFSET_MAX    ((uint64_t)INT64_MAX) /* off_t */
-#define INLINE_LENGTH_MAX  16384u
-#define BLOCK_UNIT_STEP    4096u
-#define ERRNO_MAX          4095
-#define RESERVE_INODES_MAX 1048576u
+constexpr uint64_t FILE_OFFSET_MAX = (uint64_t)INT64_MAX; /* off_t */
+constexpr unsigned INLINE_LENGTH_MAX = 16384;
+constexpr unsigned BLOCK_UNIT_STEP = 4096;
+constexpr int ERRNO_MAX = 4095;
+constexpr unsigned RESERVE_INODES_MAX = 1048576;
 
 /* Values of fields, as metadata.proto numbers them. */
-#define RENAME_FLAG_MAX  2u /* 1 NOREPLACE, 2 EXCHANGE, never both */
-#define XATTR_FLAG_MAX   2u /* 1 CREATE, 2 REPLACE, never both */
-#define ALLOCATE_HOW_MAX 5u
-#define LOCK_TYPE_MAX    2u /* 0 none, 1 shared, 2 exclusive */
+/* 1 NOREPLACE, 2 EXCHANGE, never both. */
+constexpr unsigned RENAME_FLAG_MAX = 2;
+constexpr unsigned XATTR_FLAG_MAX = 2; /* 1 CREATE, 2 REPLACE, never both */
+constexpr unsigned ALLOCATE_HOW_MAX = 5;
+constexpr unsigned LOCK_TYPE_MAX = 2; /* 0 none, 1 shared, 2 exclusive */
 
 /* Set `msg` from a format and its arguments, and evaluate to -EINVAL. */
 #define INVALID(msg, ...) (errmsg_set(msg, __VA_ARGS__), -EINVAL)

@@ -17,7 +17,7 @@
 #include "common/sorted.h"
 #include "common/tls/role.h"
 
-#define NODE_ID_MAX UINT16_MAX
+constexpr int NODE_ID_MAX = UINT16_MAX;
 
 /* A set of node ids. */
 struct id_set {

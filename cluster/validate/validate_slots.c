@@ -6,7 +6,7 @@
 #include "cluster/validate/validate_internal.h"
 #include "common/object_id.h"
 
-#define EPOCH_MAX (UINT64_C(1) << 48)
+constexpr uint64_t EPOCH_MAX = UINT64_C(1) << 48;
 
 /* The number must be between `low` and `high`, which are excluded. */
 static int validate_snapshot(const Gabion__ShardSnapshot *snapshot,

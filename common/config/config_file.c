@@ -13,8 +13,8 @@
 #include "common/config/text_file.h"
 #include "common/suggestion.h"
 
-#define LINE_LENGTH_MAX 1000 /* without its comment */
-#define SECTION_SIZE    128u
+constexpr int LINE_LENGTH_MAX = 1000; /* without its comment */
+constexpr unsigned SECTION_SIZE = 128;
 
 #define SYNTAX_ERROR \
     "syntax error: expected [section], 'key = value' or '# comment'"

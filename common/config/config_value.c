@@ -8,11 +8,11 @@
 
 #include "common/config.h"
 
-#define MILLION 1000000u
+constexpr unsigned MILLION = 1000000;
 
-#define MINUTE_MS UINT64_C(60000)
-#define HOUR_MS   (60 * MINUTE_MS)
-#define DAY_MS    (24 * HOUR_MS)
+constexpr uint64_t MINUTE_MS = 60000;
+constexpr uint64_t HOUR_MS = 60 * MINUTE_MS;
+constexpr uint64_t DAY_MS = 24 * HOUR_MS;
 
 /* The part of a text that has not been parsed yet. */
 struct cursor {

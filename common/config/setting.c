@@ -7,8 +7,8 @@
 
 #include "common/suggestion.h"
 
-#define HELP_INDENT 27
-#define HELP_WIDTH  (80 - HELP_INDENT)
+constexpr int HELP_INDENT = 27;
+constexpr int HELP_WIDTH = 80 - HELP_INDENT;
 
 const char setting_required[] = "required";
 

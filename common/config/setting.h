@@ -33,8 +33,8 @@ struct setting_type {
     bool is_flag;    /* the name alone means "yes" */
 };
 
-#define SETTING_TIME_MAX   CONFIG_DURATION_MS_MAX
-#define SETTING_PERIOD_MAX 100000000u
+constexpr int64_t SETTING_TIME_MAX = CONFIG_DURATION_MS_MAX;
+constexpr unsigned SETTING_PERIOD_MAX = 100000000;
 
 extern const struct setting_type setting_count;
 extern const struct setting_type setting_size;   /* bytes */

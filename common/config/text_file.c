@@ -11,9 +11,9 @@
 
 #include "common/fd_io.h"
 
-#define CAPACITY_MIN ((size_t)4096)
-#define CAPACITY_MAX ((size_t)16 << 20)
-#define UTF8_BOM     "\xef\xbb\xbf"
+constexpr size_t CAPACITY_MIN = 4096;
+constexpr size_t CAPACITY_MAX = (size_t)16 << 20;
+#define UTF8_BOM "\xef\xbb\xbf"
 
 static void replace_text(struct text_file *file, char *text, size_t size)
 {

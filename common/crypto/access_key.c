@@ -13,8 +13,8 @@
 /* Lets people and secret scanners recognize an id. */
 #define ID_PREFIX "GAB"
 
-#define DERIVED_LENGTH 40u
-#define PADDED_SIZE    (ACCESS_KEY_SECRET_SIZE - 1)
+constexpr unsigned DERIVED_LENGTH = 40;
+constexpr unsigned PADDED_SIZE = ACCESS_KEY_SECRET_SIZE - 1;
 
 static_assert(ACCESS_KEY_SEALED_SIZE == sizeof(struct aead_seal) + PADDED_SIZE,
               "the format of a sealed secret key");

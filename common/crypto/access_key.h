@@ -18,11 +18,11 @@
 
 /* With the NUL. Generated keys have the lengths of AWS, 20 and 40, on which
  * some clients rely. */
-#define ACCESS_KEY_ID_SIZE          21u
-#define ACCESS_KEY_IMPORTED_ID_SIZE 65u
-#define ACCESS_KEY_SECRET_SIZE      129u
+constexpr unsigned ACCESS_KEY_ID_SIZE = 21;
+constexpr unsigned ACCESS_KEY_IMPORTED_ID_SIZE = 65;
+constexpr unsigned ACCESS_KEY_SECRET_SIZE = 129;
 
-#define ACCESS_KEY_SEALED_SIZE 156u
+constexpr unsigned ACCESS_KEY_SEALED_SIZE = 156;
 
 struct access_key_import {
     char id[ACCESS_KEY_IMPORTED_ID_SIZE]; /* "": no pair is imported */

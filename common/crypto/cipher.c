@@ -6,7 +6,7 @@
 #include <openssl/evp.h>
 #include <openssl/hmac.h>
 
-#define AES_BLOCK 16u
+constexpr unsigned AES_BLOCK = 16;
 
 /* What derived keys are for: no two purposes have an input in common. */
 enum purpose {

@@ -14,7 +14,7 @@
 #include "common/err.h"
 #include "common/object_id.h"
 
-#define CIPHER_KEY_SIZE 32u
+constexpr unsigned CIPHER_KEY_SIZE = 32;
 
 struct cipher_key {
     uint8_t bytes[CIPHER_KEY_SIZE];

@@ -8,12 +8,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define N_KINDS    4u
-#define BLOCK_SIZE 64u /* of the algorithms for HMAC */
+constexpr unsigned N_KINDS = 4;
+constexpr unsigned BLOCK_SIZE = 64; /* of the algorithms for HMAC */
 
 /* The constants of RFC 2104, section 2. */
-#define INNER_PAD 0x36u
-#define OUTER_PAD 0x5cu
+constexpr unsigned INNER_PAD = 0x36;
+constexpr unsigned OUTER_PAD = 0x5c;
 
 struct digest {
     EVP_MD_CTX *context; /* owned */

@@ -9,10 +9,10 @@
 
 #include "common/err.h"
 
-#define DIGEST_MD5_SIZE    16u
-#define DIGEST_SHA1_SIZE   20u
-#define DIGEST_SHA256_SIZE 32u
-#define DIGEST_SHA512_SIZE 64u
+constexpr unsigned DIGEST_MD5_SIZE = 16;
+constexpr unsigned DIGEST_SHA1_SIZE = 20;
+constexpr unsigned DIGEST_SHA256_SIZE = 32;
+constexpr unsigned DIGEST_SHA512_SIZE = 64;
 
 enum digest_kind {
     DIGEST_MD5,

@@ -5,10 +5,11 @@
 #include "common/random.h"
 
 /* Of what is cut from the end of a run of bytes. */
-#define PART_POSITION_MAX (INLINE_POSITION_MAX + (UINT64_C(1) << 32))
+constexpr uint64_t PART_POSITION_MAX =
+    INLINE_POSITION_MAX + (UINT64_C(1) << 32);
 
-#define EXTENDED_MARK  UINT64_C(7)
-#define EXTENDED_SHIFT (OBJECT_KEY_SHIFT - KEY_VERSION_BITS)
+constexpr uint64_t EXTENDED_MARK = 7;
+constexpr unsigned EXTENDED_SHIFT = OBJECT_KEY_SHIFT - KEY_VERSION_BITS;
 
 uint32_t inline_key_version(uint64_t stream)
 {

@@ -21,7 +21,7 @@ struct inline_position {
     uint64_t position; /* random, below INLINE_POSITION_MAX when new */
 };
 
-#define INLINE_POSITION_MAX (UINT64_C(1) << 62)
+constexpr uint64_t INLINE_POSITION_MAX = UINT64_C(1) << 62;
 
 /* 0 if the stream is 0 or invalid. */
 uint32_t inline_key_version(uint64_t stream);

@@ -9,10 +9,10 @@
 
 #include "common/object_id.h"
 
-#define KEY_NUMBER_BITS    11u
-#define KEY_VERSION_BITS   22u
-#define KEY_NUMBER_MAX     2047u
-#define KEY_GENERATION_MAX 2047u
+constexpr unsigned KEY_NUMBER_BITS = 11;
+constexpr unsigned KEY_VERSION_BITS = 22;
+constexpr unsigned KEY_NUMBER_MAX = 2047;
+constexpr unsigned KEY_GENERATION_MAX = 2047;
 
 static inline uint32_t key_version_number(uint32_t version)
 {

@@ -9,7 +9,7 @@
 #include "common/log.h"
 
 /* One chunk is enough for most requests. */
-#define CHUNK_SIZE 16384u
+constexpr unsigned CHUNK_SIZE = 16384;
 
 /* A larger allocation gets a chunk of its own. With AddressSanitizer every
  * allocation does, so that overflows are detected. */

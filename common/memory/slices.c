@@ -8,9 +8,9 @@
 #include "common/checksum.h"
 
 /* TLS delivers slices of at most this size. */
-#define SHORT_SLICE_MAX (16u << 10)
-#define FETCHED_SLICES  4u
-#define CACHE_LINE_SIZE 64u
+constexpr unsigned SHORT_SLICE_MAX = 16u << 10;
+constexpr unsigned FETCHED_SLICES = 4;
+constexpr unsigned CACHE_LINE_SIZE = 64;
 
 struct flat {
     struct iovec iov;

@@ -11,11 +11,11 @@
 #include "common/object_id.h"
 
 /* Limits on the gets that travel with another: their number and length. */
-#define BLOCK_MORE_MAX        15u
-#define BLOCK_MORE_LENGTH_MAX (16u << 10)
+constexpr unsigned BLOCK_MORE_MAX = 15;
+constexpr unsigned BLOCK_MORE_LENGTH_MAX = 16u << 10;
 
 /* A get lends its bytes in at most this many slices. */
-#define BLOCK_SLICES_MAX 40u
+constexpr unsigned BLOCK_SLICES_MAX = 40;
 
 struct slices;
 

@@ -9,14 +9,14 @@
 #include <zstd.h>
 #include <zstd_errors.h>
 
-#define TABLE_MAGIC 0x31535a47u /* "GZS1" */
-#define WORD_SIZE   4u
+constexpr unsigned TABLE_MAGIC = 0x31535a47; /* "GZS1" */
+constexpr unsigned WORD_SIZE = 4;
 
-#define LEVEL 3
+constexpr int LEVEL = 3;
 
 /* A stripe is compressed if that saves one part in so many. A smaller gain is
  * not worth the work of every later read. */
-#define GAIN_PARTS 16u
+constexpr unsigned GAIN_PARTS = 16;
 
 #define N_IDLE(pool) (sizeof(pool)->idle / sizeof(struct ZSTD_DCtx_s *))
 

@@ -23,12 +23,13 @@
 #include "common/object/ec.h"
 #include "common/object/stripe.h"
 
-#define COMPRESSION_FRAME_SIZE (64u << 10)
-#define COMPRESSION_FRAMES_MAX \
-    (EC_K_MAX * STRIPE_UNIT_MAX / COMPRESSION_FRAME_SIZE)
+constexpr unsigned COMPRESSION_FRAME_SIZE = 64u << 10;
+constexpr unsigned COMPRESSION_FRAMES_MAX =
+    EC_K_MAX * STRIPE_UNIT_MAX / COMPRESSION_FRAME_SIZE;
 
 /* Upper bound of compression_head_size(). */
-#define COMPRESSION_HEAD_MAX (4 * COMPRESSION_FRAMES_MAX + EC_BLOCK_ALIGN)
+constexpr unsigned COMPRESSION_HEAD_MAX =
+    4 * COMPRESSION_FRAMES_MAX + EC_BLOCK_ALIGN;
 
 /* Where the frames of a stripe are stored. */
 struct frame_table {

@@ -6,11 +6,14 @@
 
 #include "common/object_id.h"
 
-#define DISK_CLASS_ANY  0u /* of a node: not known yet */
-#define DISK_CLASS_HDD  1u
-#define DISK_CLASS_SSD  2u
-#define DISK_CLASS_NVME 3u /* never detected: an administrator assigns it */
-#define DISK_CLASSES    OBJECT_CLASSES
+constexpr unsigned DISK_CLASS_ANY = 0; /* of a node: not known yet */
+constexpr unsigned DISK_CLASS_HDD = 1;
+constexpr unsigned DISK_CLASS_SSD = 2;
+
+/* Never detected: an administrator assigns it. */
+constexpr unsigned DISK_CLASS_NVME = 3;
+
+constexpr unsigned DISK_CLASSES = OBJECT_CLASSES;
 
 /* "any", "hdd", "ssd" or "nvme". */
 const char *disk_class_name(uint32_t disk_class);

@@ -22,10 +22,10 @@
 
 #include "common/vector_state.h"
 
-#define WORD_BITS 8
+constexpr int WORD_BITS = 8;
 
 /* ec_init_tables() expands each factor to this many bytes. */
-#define TABLE_SIZE 32
+constexpr int TABLE_SIZE = 32;
 
 struct ec {
     unsigned k; /* data blocks per stripe */

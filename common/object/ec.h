@@ -11,10 +11,10 @@
 
 #include "common/err.h"
 
-#define EC_K_MAX       16u
-#define EC_M_MAX       8u
-#define EC_BLOCKS_MAX  (EC_K_MAX + EC_M_MAX)
-#define EC_BLOCK_ALIGN 64u
+constexpr unsigned EC_K_MAX = 16;
+constexpr unsigned EC_M_MAX = 8;
+constexpr unsigned EC_BLOCKS_MAX = EC_K_MAX + EC_M_MAX;
+constexpr unsigned EC_BLOCK_ALIGN = 64;
 
 struct ec;
 

@@ -9,7 +9,7 @@
 #include "common/object/compression.h"
 #include "common/object_id.h"
 
-#define FRAME_CACHE_SLOTS 16384u
+constexpr unsigned FRAME_CACHE_SLOTS = 16384;
 
 struct frame_cache {
     pthread_mutex_t lock;             /* guards the slots */

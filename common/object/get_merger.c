@@ -12,7 +12,7 @@
 #include "common/hash_table.h"
 
 /* With fewer gets in progress, hardly any would join a leader that yields. */
-#define YIELD_GETS_MIN 5u
+constexpr unsigned YIELD_GETS_MIN = 5;
 
 /* Lives on its leader's stack. */
 struct batch {

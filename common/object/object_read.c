@@ -11,11 +11,11 @@
 #include "common/object/stripe_read.h"
 
 /* Limits on the transfers that one call has in flight. */
-#define STRIPES_IN_FLIGHT 4u
-#define BLOCKS_IN_FLIGHT  24u
+constexpr unsigned STRIPES_IN_FLIGHT = 4;
+constexpr unsigned BLOCKS_IN_FLIGHT = 24;
 
 /* The slices of a shorter block would pin too much of their neighbours. */
-#define LENT_SIZE_MIN (512u << 10)
+constexpr unsigned LENT_SIZE_MIN = 512u << 10;
 
 /* Where the bytes of a read go. */
 struct read_target {

@@ -22,10 +22,10 @@
 #include "common/object/write_quorum.h"
 #include "common/thread/lock_guard.h"
 
-#define CHECKS_IN_FLIGHT 16u
+constexpr unsigned CHECKS_IN_FLIGHT = 16;
 
 /* How long failed nodes get to restart before spares replace them. */
-#define REPLACE_AFTER_MS 1000
+constexpr int REPLACE_AFTER_MS = 1000;
 
 /* One call of object_writer_sync(). Masks have bit i set for node i of the
  * object's list. */

@@ -23,11 +23,11 @@
 #include "common/object/write_quorum.h"
 #include "common/thread/lock_guard.h"
 
-#define NO_NODE UINT32_MAX
+constexpr uint32_t NO_NODE = UINT32_MAX;
 
 /* So much of each block is encoded at a time. It is then still in the
  * processor's cache for the checksums. */
-#define TILE_SIZE ((size_t)8 * CHECKSUM_UNIT)
+constexpr size_t TILE_SIZE = (size_t)8 * CHECKSUM_UNIT;
 
 /* The worst nodes that may be sent a block. */
 enum resort {

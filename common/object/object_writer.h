@@ -6,12 +6,12 @@
 #include "common/object/stripe.h"
 
 /* How long to wait for the remaining transfers once enough have finished. */
-#define PUT_GRACE_MS           2000
-#define PUT_THROTTLED_GRACE_MS 10000 /* see objio_set_throttled() */
-#define SYNC_GRACE_MS          5000
+constexpr int PUT_GRACE_MS = 2000;
+constexpr int PUT_THROTTLED_GRACE_MS = 10000; /* see objio_set_throttled() */
+constexpr int SYNC_GRACE_MS = 5000;
 
 /* How often to check meanwhile whether their nodes are slow, which ends it. */
-#define STRAGGLER_POLL_MS 100
+constexpr int STRAGGLER_POLL_MS = 100;
 
 enum placed_state {
     PLACED_NOWHERE = 0, /* no node stored it */

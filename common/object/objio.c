@@ -9,10 +9,10 @@
 #include "common/thread/lock_guard.h"
 
 /* A small read waits at most this long for others to join it. */
-#define MERGE_HOLD_MS 4
+constexpr int MERGE_HOLD_MS = 4;
 
 /* All writers share this wait, because the table may have been removed. */
-#define TABLE_WAIT_MS 10000
+constexpr int TABLE_WAIT_MS = 10000;
 
 bool object_is_valid(const struct object_info *object)
 {

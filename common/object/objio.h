@@ -39,12 +39,12 @@ struct objio_policy {
 /* Set in the `unit` of a compressed object, in memory, in messages and in the
  * database. Release 0.1 rejects such a unit, so none of its programs can
  * mistake compressed bytes for data. */
-#define OBJECT_COMPRESSED 1u
+constexpr unsigned OBJECT_COMPRESSED = 1;
 
 /* The bits of `unit` that hold an extended key version (key_version.h): its
  * number below the size of a block, and its generation above. */
-#define OBJECT_KEY_BITS         0xffe00ffeu
-#define OBJECT_GENERATION_SHIFT 21u
+constexpr unsigned OBJECT_KEY_BITS = 0xffe00ffe;
+constexpr unsigned OBJECT_GENERATION_SHIFT = 21;
 
 /* What a reader needs to know about an object. */
 struct object_info {

@@ -10,8 +10,8 @@
 #include "common/object/write_outage.h"
 
 /* Initial and maximum backoff before failed nodes are retried. */
-#define RETRY_MS_MIN 20
-#define RETRY_MS_MAX 1000
+constexpr int RETRY_MS_MIN = 20;
+constexpr int RETRY_MS_MAX = 1000;
 
 /* A placement with its layout fingerprint. */
 struct objio_place {
@@ -19,7 +19,7 @@ struct objio_place {
     uint64_t layout;             /* see objio_set_placement() */
 };
 
-#define OBJIO_UNLISTED_MAX 32u
+constexpr unsigned OBJIO_UNLISTED_MAX = 32;
 
 struct objio {
     struct objio_config config; /* except the fields in `place` */

@@ -10,15 +10,15 @@
 #include "common/object/placement_plan.h"
 #include "common/object/placement_spares.h"
 
-#define NODE_ID_MAX UINT16_MAX
-#define WEIGHT_MAX  1000000u
+constexpr int NODE_ID_MAX = UINT16_MAX;
+constexpr unsigned WEIGHT_MAX = 1000000;
 
 /* With so many blocks for each node, two more or less are within 6 %. */
-#define BLOCKS_PER_NODE_MIN 36u
+constexpr unsigned BLOCKS_PER_NODE_MIN = 36;
 
 /* A table with many partitions has fewer spares, which keeps the map small. */
-#define SHORT_WIDTH_MIN  16u
-#define SHORT_SPARES_MIN 8u
+constexpr unsigned SHORT_WIDTH_MIN = 16;
+constexpr unsigned SHORT_SPARES_MIN = 8;
 
 struct placement {
     int refs;                     /* atomic */

@@ -19,15 +19,17 @@
 #include "common/object_id.h"
 
 /* The number of partitions is a power of two in this range. */
-#define PLACEMENT_PARTITIONS     4096u
-#define PLACEMENT_PARTITIONS_MAX 32768u
+constexpr unsigned PLACEMENT_PARTITIONS = 4096;
+constexpr unsigned PLACEMENT_PARTITIONS_MAX = 32768;
 
 /* Up to this many nodes, a first table with the lowest number of partitions is
  * computed as in every release, so that all programs agree on it. */
-#define PLACEMENT_LEGACY_NODES_MAX 1024u
+constexpr unsigned PLACEMENT_LEGACY_NODES_MAX = 1024;
 
-#define PLACEMENT_NODES_MAX 4608u /* in a cluster, including dead ones */
-#define PLACEMENT_WIDTH_MAX 32u   /* nodes listed per partition */
+/* In a cluster, including dead ones. */
+constexpr unsigned PLACEMENT_NODES_MAX = 4608;
+
+constexpr unsigned PLACEMENT_WIDTH_MAX = 32; /* nodes listed per partition */
 
 struct placement_node {
     uint32_t id;     /* 1..65535, distinct */

@@ -8,8 +8,8 @@
 #include "common/object/placement_share.h"
 #include "common/sorted.h"
 
-#define ROW_UNIT PLACEMENT_ROW_UNIT
-#define NODES    PLACEMENT_NODES_MAX
+constexpr int ROW_UNIT = PLACEMENT_ROW_UNIT;
+constexpr unsigned NODES = PLACEMENT_NODES_MAX;
 
 /* The domains `first` to `end` - 1 of a level, which take turns. */
 struct rivals {

@@ -26,7 +26,7 @@
 #include "common/object/placement.h"
 
 /* One row, as a fixed-point number. */
-#define PLACEMENT_ROW_UNIT 65536
+constexpr int PLACEMENT_ROW_UNIT = 65536;
 
 /* One level of domains. Nodes are given by their index. */
 struct placement_level {

@@ -21,16 +21,16 @@
 #include "common/mix64.h"
 #include "common/object/placement_domains.h"
 
-#define NONE  UINT16_MAX
-#define NODES PLACEMENT_NODES_MAX
-#define WIDTH PLACEMENT_WIDTH_MAX
+constexpr int NONE = UINT16_MAX;
+constexpr unsigned NODES = PLACEMENT_NODES_MAX;
+constexpr unsigned WIDTH = PLACEMENT_WIDTH_MAX;
 
 /* A table is *coarse* if it has fewer entries than this for each node. The
  * rounding of the targets then matters, so changes follow the exact shares. */
-#define COARSE_BELOW 96u
+constexpr unsigned COARSE_BELOW = 96;
 
 /* How many nodes deal() tries for an entry. */
-#define DEAL_TRIES 64u
+constexpr unsigned DEAL_TRIES = 64;
 
 /* Sized for the largest cluster. Two-dimensional arrays are packed by the
  * actual `n_nodes` and `width`. */

@@ -2,7 +2,7 @@
 
 #include <assert.h>
 
-#define WHOLE ((uint64_t)1 << PLACEMENT_SHARE_BITS)
+constexpr uint64_t WHOLE = (uint64_t)1 << PLACEMENT_SHARE_BITS;
 
 void placement_share_divide(const uint64_t *weights,
                             uint32_t n,

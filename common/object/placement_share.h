@@ -5,7 +5,7 @@
 #include <stdint.h>
 
 /* Shares are fixed-point numbers with this many bits behind the point. */
-#define PLACEMENT_SHARE_BITS 24
+constexpr int PLACEMENT_SHARE_BITS = 24;
 
 /* Divide `n_picks` among `n` candidates in proportion to their `weights`, but
  * give at most one pick to each. `ret_shares` has room for `n` shares. */

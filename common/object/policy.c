@@ -11,20 +11,20 @@
 #include "common/config.h"
 #include "common/object/ec.h"
 
-#define M_MASK           15u
-#define K_MASK           31u
-#define K_SHIFT          8u
-#define CLASS_SHIFT      18u
-#define COLD_M_SHIFT     4u
-#define COLD_CLASS_SHIFT 13u
-#define COLD_COMPRESSED  (1u << 15)
-#define COLD_K_SHIFT     20u
-#define PERIOD_SHIFT     24u
-#define COLD_BITS        0xfff0e0f0u
+constexpr unsigned M_MASK = 15;
+constexpr unsigned K_MASK = 31;
+constexpr unsigned K_SHIFT = 8;
+constexpr unsigned CLASS_SHIFT = 18;
+constexpr unsigned COLD_M_SHIFT = 4;
+constexpr unsigned COLD_CLASS_SHIFT = 13;
+constexpr unsigned COLD_COMPRESSED = 1u << 15;
+constexpr unsigned COLD_K_SHIFT = 20;
+constexpr unsigned PERIOD_SHIFT = 24;
+constexpr unsigned COLD_BITS = 0xfff0e0f0;
 
-#define TIER_TEXT_SIZE 32u
-#define PERIOD_NEVER   255u
-#define DAY_S          86400u
+constexpr unsigned TIER_TEXT_SIZE = 32;
+constexpr unsigned PERIOD_NEVER = 255;
+constexpr unsigned DAY_S = 86400;
 
 /* The periods that a policy can have, numbered from 1. This is a stored format.
  */

@@ -22,11 +22,11 @@
 #include "common/object/objio.h"
 
 /* Buffer size for any policy text, including the NUL. */
-#define POLICY_TEXT_SIZE 80u
+constexpr unsigned POLICY_TEXT_SIZE = 80;
 
 /* The bits of a packed policy that stand for its suffixes. */
-#define POLICY_ENCRYPTED  (1u << 16)
-#define POLICY_COMPRESSED (1u << 17)
+constexpr unsigned POLICY_ENCRYPTED = 1u << 16;
+constexpr unsigned POLICY_COMPRESSED = 1u << 17;
 
 /* Parse the coding of a policy, without a suffix. Case and blanks are ignored,
  * and "K+M" means "ec:K+M". `*ret_k` is 1..EC_K_MAX and

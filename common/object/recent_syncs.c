@@ -4,7 +4,7 @@
 #include "common/thread/lock_guard.h"
 
 /* An older reply no longer shows that the node is up and has its disk. */
-#define AGE_MS_MAX 1000
+constexpr int AGE_MS_MAX = 1000;
 
 void recent_syncs_init(struct recent_syncs *recent)
 {

@@ -7,7 +7,7 @@
 #include <pthread.h>
 #include <stdint.h>
 
-#define RECENT_SYNCS_MAX 64u
+constexpr unsigned RECENT_SYNCS_MAX = 64;
 
 struct node_sync {
     uint32_t node;

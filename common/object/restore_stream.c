@@ -10,20 +10,20 @@
 #include "common/object/stripe.h"
 
 /* The stream is full with so many blocks, or bytes of their stripes. */
-#define SLOTS_MAX   64u
-#define WINDOW_SIZE (32u << 20)
+constexpr unsigned SLOTS_MAX = 64;
+constexpr unsigned WINDOW_SIZE = 32u << 20;
 
 /* Behind a slow link or disk, so many gets would time out together. So the
  * stream takes one more block for each that arrives within PROMPT_MS, and one
  * fewer for each other. */
-#define SLOTS_FIRST 2u
-#define PROMPT_MS   500
+constexpr unsigned SLOTS_FIRST = 2;
+constexpr int PROMPT_MS = 500;
 
 /* A get may take this many times as long as a single read, because it queues
  * behind the others, and its node puts clients first. */
-#define TIMEOUT_FACTOR 4
+constexpr int TIMEOUT_FACTOR = 4;
 
-#define WAIT_MS 200
+constexpr int WAIT_MS = 200;
 
 /* A block being restored. In the masks, bit i stands for block i of its stripe.
  * The get of the block itself is the copy from its source. */

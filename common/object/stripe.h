@@ -7,7 +7,7 @@
 
 #include <stdint.h>
 
-#define STRIPE_UNIT_MAX (1u << 20)
+constexpr unsigned STRIPE_UNIT_MAX = 1u << 20;
 
 /* A run of bytes of one block. */
 struct block_range {

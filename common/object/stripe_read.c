@@ -8,14 +8,14 @@
 #include "common/clock.h"
 #include "common/log.h"
 
-#define NEVER_MS     INT64_MAX
-#define EC_MEM_ALIGN 16u /* required of block pointers by ec.h */
-#define SLOT_ALIGN   64u
+constexpr int64_t NEVER_MS = INT64_MAX;
+constexpr unsigned EC_MEM_ALIGN = 16; /* required of block pointers by ec.h */
+constexpr unsigned SLOT_ALIGN = 64;
 
 /* Reads up to this size have their own average. */
-#define SMALL_READ_MAX (16u << 10)
+constexpr unsigned SMALL_READ_MAX = 16u << 10;
 
-#define HEDGE_FACTOR 4 /* slow: this many times the average */
+constexpr int HEDGE_FACTOR = 4; /* slow: this many times the average */
 
 static uint32_t n_blocks(const struct stripe_read *read)
 {

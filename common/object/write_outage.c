@@ -14,29 +14,29 @@
 
 /* Nodes that restart, or that return or fill up one after the other, get this
  * long before a code is chosen for the others. */
-#define STEADY_MS 1000
+constexpr int STEADY_MS = 1000;
 
 /* How long probes are waited for. A node whose probe takes longer keeps its
  * last state. A whole list gets less time, because a write has just tried it.
  */
-#define EXAMINE_MS 100
-#define PROBE_MS   1000
+constexpr int EXAMINE_MS = 100;
+constexpr int PROBE_MS = 1000;
 
 /* The pause between probes. It grows with the time that they take, since a
  * writer waits for them. Nodes may stay full for weeks. */
-#define PROBE_PERIOD_MS 200
-#define FULL_PERIOD_MS  1000
-#define PAUSE_FACTOR    4
+constexpr int PROBE_PERIOD_MS = 200;
+constexpr int FULL_PERIOD_MS = 1000;
+constexpr int PAUSE_FACTOR = 4;
 
 /* A disk may refuse blocks although it reports free space. After a refusal,
  * such reports are ignored for this long. */
-#define REFUSED_MS 3000
+constexpr int REFUSED_MS = 3000;
 
 /* After this long without a probe, the nodes may have returned and failed
  * again, so writes wait for them again. */
-#define FORGET_MS 600000
+constexpr int FORGET_MS = 600000;
 
-#define NODES_TEXT_SIZE (PLACEMENT_WIDTH_MAX * sizeof ",4294967295")
+constexpr size_t NODES_TEXT_SIZE = PLACEMENT_WIDTH_MAX * sizeof ",4294967295";
 
 /* ----------------------------------------------------------------- counting */
 

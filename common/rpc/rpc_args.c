@@ -19,8 +19,8 @@
         .value.integer = (number)                                   \
     }
 
-#define DATA_FRAME_SIZE (1 << 20)
-#define LOOKAHEAD_BYTES (4 << 20)
+constexpr int DATA_FRAME_SIZE = 1 << 20;
+constexpr int LOOKAHEAD_BYTES = 4 << 20;
 
 /* Arguments of both sides. Retries and channelz cost CPU per call and are not
  * needed. A compressed message could inflate beyond the size limit. */

@@ -20,10 +20,10 @@
 #define RPC_DELIVER_METHOD "/gabion.Rpc/Deliver"
 #define RPC_ECHO_METHOD    "/gabion.Rpc/Echo"
 #define RPC_HEADER_KEY     "gabion-relay"
-#define RPC_HEADER_SIZE    256
+constexpr int RPC_HEADER_SIZE = 256;
 
 /* How many calls a server accepts at a time on one connection. */
-#define RPC_CONCURRENT_CALLS_MAX 128
+constexpr int RPC_CONCURRENT_CALLS_MAX = 128;
 
 /* Initialise gRPC, or add a reference to it. Its log goes to log_debug(). */
 void rpc_grpc_ref(void);

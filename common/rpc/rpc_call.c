@@ -29,10 +29,10 @@
 #include "common/thread/lock_guard.h"
 
 /* TCP takes at least 200 ms to repeat the last packet of a message. */
-#define SLOW_NS INT64_C(190000000)
+constexpr int64_t SLOW_NS = 190000000;
 
 /* A call without a reply for this long was not just overtaken by another. */
-#define STUCK_NS INT64_C(500000000)
+constexpr int64_t STUCK_NS = 500000000;
 
 /* --------------------------------------------------------- starting a call */
 

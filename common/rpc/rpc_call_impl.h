@@ -13,7 +13,7 @@
 #include "common/thread/spin.h"
 
 /* Further calls of a queue use gRPC. */
-#define EXPRESS_CALLS_MAX 64u
+constexpr unsigned EXPRESS_CALLS_MAX = 64;
 
 /* A queue with its own cq is used by one thread, except that another may cancel
  * a call. A queue on a server's cq is used by any thread. */

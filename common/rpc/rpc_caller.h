@@ -8,7 +8,7 @@
 #include "common/tls/role.h"
 
 /* Buffer size for any address as text, including the NUL. */
-#define RPC_CALLER_ADDRESS_SIZE 128
+constexpr int RPC_CALLER_ADDRESS_SIZE = 128;
 
 struct grpc_call;
 

@@ -13,23 +13,23 @@
 
 /* A server is probed this long after its last reply, but not before a call has
  * waited for half of that. It then has as long again to reply. */
-#define PROBE_MS 2000
+constexpr int PROBE_MS = 2000;
 
 /* A call whose reply is due, or a busy stream, waits only so long for a probe.
  */
-#define HURRIED_PROBE_MS 750
+constexpr int HURRIED_PROBE_MS = 750;
 
 /* Probes are due at multiples of this, so that channels share wake-ups. */
-#define GRID_MS 250
+constexpr int GRID_MS = 250;
 
 /* A check that is this late shows that this process did not run. */
-#define STALL_MS 250
+constexpr int STALL_MS = 250;
 
 /* A server that stalls for this long fails a probe. */
-#define SERVER_MARGIN_MS (INT64_C(2) * PROBE_MS)
+constexpr int64_t SERVER_MARGIN_MS = INT64_C(2) * PROBE_MS;
 
 /* A call with blocks that takes this long shows that the link is saturated. */
-#define SATURATED_MS (PROBE_MS / 4)
+constexpr int SATURATED_MS = PROBE_MS / 4;
 
 #define DEADLINE_REASON "the deadline has passed"
 

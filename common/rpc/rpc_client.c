@@ -25,12 +25,12 @@
 #include "common/tls/identity.h"
 
 /* See poll_when_idle(). */
-#define POLL_PERIOD_MS 50
-#define BRIEF_POLL_MS  2
-#define RECONNECT_MS   1000
-#define LONG_POLLS_MS  2000
+constexpr int POLL_PERIOD_MS = 50;
+constexpr int BRIEF_POLL_MS = 2;
+constexpr int RECONNECT_MS = 1000;
+constexpr int LONG_POLLS_MS = 2000;
 
-#define N_BUCKETS 256u
+constexpr unsigned N_BUCKETS = 256;
 
 struct rpc_client {
     struct job_local thread_queue; /* struct rpc_queue, owned by its thread */

@@ -48,7 +48,7 @@ void rpc_client_free(struct rpc_client *client);
 /* Statistics of completed calls, keyed by rpc_metrics_name(). Borrowed. */
 const struct metric_table *rpc_client_calls(const struct rpc_client *client);
 
-#define RPC_ANY_NODE 0u
+constexpr unsigned RPC_ANY_NODE = 0;
 
 /* Return the peer for `node` at `address` ("host:port", IPv6 in brackets, or
  * "unix:/path"). It is created on first use and lives as long as the client.

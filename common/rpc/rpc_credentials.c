@@ -13,7 +13,7 @@
 #include "common/thread/lock_guard.h"
 #include "common/tls/identity.h"
 
-#define LOG_PERIOD_MS 10000
+constexpr int LOG_PERIOD_MS = 10000;
 
 struct rpc_server_identity {
     bool allows_anonymous;

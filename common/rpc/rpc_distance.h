@@ -9,8 +9,8 @@ struct rpc_client;
 struct rpc_peer;
 
 /* A shorter round trip counts as 0, and a longer one as the maximum. */
-#define RPC_DISTANCE_MIN_MS 50u
-#define RPC_DISTANCE_MAX_MS 1500u
+constexpr unsigned RPC_DISTANCE_MIN_MS = 50;
+constexpr unsigned RPC_DISTANCE_MAX_MS = 1500;
 
 /* The longest round trip to a node in milliseconds. It lives as long as the
  * client, and only the path watch changes it. */

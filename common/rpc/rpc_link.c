@@ -19,17 +19,17 @@
 
 /* The first pause between new channels. It doubles up to ATTEMPT_MS, because
  * with TLS each costs milliseconds of CPU time. */
-#define RETRY_MS 1000
+constexpr int RETRY_MS = 1000;
 
 /* How long a new channel may take to connect, and calls wait for a look-up. */
-#define ATTEMPT_MS RPC_CHANNEL_PATIENT_MS
+constexpr int ATTEMPT_MS = RPC_CHANNEL_PATIENT_MS;
 
 /* How often a link without a connection is checked. */
-#define CHECK_MS 250
+constexpr int CHECK_MS = 250;
 
 /* An unused link stops retrying after this long, and starts over when needed.
  */
-#define UNUSED_MS 60000
+constexpr int UNUSED_MS = 60000;
 
 static bool has_failed(const struct rpc_channel *channel)
 {

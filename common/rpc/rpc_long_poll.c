@@ -18,7 +18,7 @@
 #include "common/thread/lock_guard.h"
 
 /* How often a long poll checks whether to abort, if no other thread does. */
-#define SLICE_MS 200
+constexpr int SLICE_MS = 200;
 
 struct rpc_long_poll {
     struct rpc_queue *queue; /* borrowed */

@@ -8,7 +8,7 @@
 #include "common/err.h"
 
 /* Buffer size for the result. Addresses that do not fit are left out. */
-#define RPC_LOOKUP_TARGET_SIZE 512
+constexpr int RPC_LOOKUP_TARGET_SIZE = 512;
 
 struct rpc_lookup;
 

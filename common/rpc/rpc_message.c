@@ -9,15 +9,15 @@
 #include <grpc/grpc.h>
 #include <grpc/slice.h>
 
-#define BULK_FIELD 15
-#define BULK_TAG   ((BULK_FIELD << 3) | 2)
+constexpr int BULK_FIELD = 15;
+constexpr int BULK_TAG = (BULK_FIELD << 3) | 2;
 
 /* Tag and length of the bulk: one byte, and a varint of at most five. */
-#define BULK_PREFIX_SIZE_MAX 6
+constexpr int BULK_PREFIX_SIZE_MAX = 6;
 
 /* Headers up to this size are gathered on the stack, even if they span
  * slices. */
-#define GATHER_SIZE 4096
+constexpr int GATHER_SIZE = 4096;
 
 static uint8_t *put_varint(uint8_t *p, uint64_t value)
 {

@@ -23,16 +23,16 @@
 struct grpc_byte_buffer;
 
 /* Longest message, bulk included, that is sent or accepted. */
-#define RPC_MESSAGE_SIZE_MAX (8u << 20)
+constexpr unsigned RPC_MESSAGE_SIZE_MAX = 8u << 20;
 
 /* Longest frame of a stream (common/rpc/rpc_stream.h): one entry of a Raft log
  * has up to 16 MiB. */
-#define RPC_STREAM_FRAME_MAX (17u << 20)
+constexpr unsigned RPC_STREAM_FRAME_MAX = 17u << 20;
 
 /* A received payload has at most this many pieces (IOV_MAX: one pwritev). */
-#define RPC_PAYLOAD_IOV_MAX 1024
+constexpr int RPC_PAYLOAD_IOV_MAX = 1024;
 
-#define RPC_MESSAGE_IOV_INLINE 20
+constexpr int RPC_MESSAGE_IOV_INLINE = 20;
 
 /* A received message. A zeroed struct is an empty message. Do not move it,
  * because `iov` may point into it. */

@@ -15,15 +15,15 @@
 #include "common/rpc_address.h"
 
 /* How long a peer counts as down after a failure to reach it. */
-#define DOWN_MS 1000
+constexpr int DOWN_MS = 1000;
 
 /* How long a rejected certificate is taken for the cause of failures. */
-#define UNTRUSTED_MS 60000
+constexpr int UNTRUSTED_MS = 60000;
 
 /* One damaged message fails all calls of its gRPC connection. */
-#define SAME_DAMAGE_MS 10
+constexpr int SAME_DAMAGE_MS = 10;
 
-#define LOG_PERIOD_MS 10000
+constexpr int LOG_PERIOD_MS = 10000;
 
 int rpc_peer_new(struct rpc_timers *timers,
                  struct rpc_dialers *dialers,

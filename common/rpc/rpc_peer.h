@@ -11,14 +11,16 @@
 
 /* After those of enum rpc_lane comes one for calls that a node forwards, and
  * then the further ones of rpc_spread.h. */
-#define RPC_RELAY_LANE 2
-#define RPC_N_LANES    (RPC_RELAY_LANE + RPC_SPREAD_LINKS)
+constexpr int RPC_RELAY_LANE = 2;
+constexpr unsigned RPC_N_LANES = RPC_RELAY_LANE + RPC_SPREAD_LINKS;
 
 /* Reasons to examine the network path to a peer; bits. */
-#define RPC_SYMPTOM_SLOW       1u /* a call took as long as a retransmission */
-#define RPC_SYMPTOM_UNANSWERED 2u /* a call was ended without its reply */
-#define RPC_SYMPTOM_FAILED     4u /* a call or a stream has failed */
-#define RPC_SYMPTOM_REPORTED   8u /* another caller has one of these */
+enum : unsigned {
+    RPC_SYMPTOM_SLOW = 1,       /* a call took as long as a retransmission */
+    RPC_SYMPTOM_UNANSWERED = 2, /* a call was ended without its reply */
+    RPC_SYMPTOM_FAILED = 4,     /* a call or a stream has failed */
+    RPC_SYMPTOM_REPORTED = 8,   /* another caller has one of these */
+};
 
 struct identity;
 

@@ -22,10 +22,10 @@
 #include "common/thread/spin.h"
 
 /* A thread cannot wait for gRPC and for wires at once, so it takes turns. */
-#define TURN_MS 1
+constexpr int TURN_MS = 1;
 
 /* A small read from a fast disk in the same network takes less than this. */
-#define SPIN_NS 350000
+constexpr int SPIN_NS = 350000;
 
 /* ------------------------------------------------------------------- queues */
 

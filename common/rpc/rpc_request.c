@@ -36,14 +36,14 @@
 #include "common/rpc/rpc_metrics.h"
 #include "common/rpc/rpc_server_internal.h"
 
-#define SERVING_MAX 256
+constexpr int SERVING_MAX = 256;
 
 /* The limit for long polls (requests with a field `wait_ms`), of which every
  * mount has several in flight. */
-#define WAITING_MAX 16384
+constexpr int WAITING_MAX = 16384;
 
 /* Malformed requests are logged at most this often. */
-#define MALFORMED_PERIOD_MS 60000
+constexpr int MALFORMED_PERIOD_MS = 60000;
 
 enum request_state {
     REQUEST_ARMED,

@@ -27,15 +27,15 @@
 #include "common/rpc_address.h"
 #include "common/thread/lock_guard.h"
 
-#define ARMED_PER_METHOD 32
+constexpr int ARMED_PER_METHOD = 32;
 
 /* A poller without events collects replies this often. It does so sooner while
  * a method accepts no calls, because it is at its limit or the server stops. */
-#define COLLECT_MS      500
-#define COLLECT_SOON_MS 1
+constexpr int COLLECT_MS = 500;
+constexpr int COLLECT_SOON_MS = 1;
 
 /* How long the authorization of a stream lasts. */
-#define AUTHORIZED_MS 1000
+constexpr int AUTHORIZED_MS = 1000;
 
 struct poller {
     struct rpc_server *server; /* borrowed */

@@ -33,7 +33,7 @@ struct rpc_binding {
     void *context; /* borrowed, for the handler */
 };
 
-#define RPC_BINDINGS_MAX 128u
+constexpr unsigned RPC_BINDINGS_MAX = 128;
 
 /* Collects the bindings of several modules for one server. Zero-initialize. */
 struct rpc_bindings {

@@ -26,8 +26,8 @@
 #include "common/rpc/rpc_server_internal.h"
 #include "common/thread/lock_guard.h"
 
-#define ARMED_PER_LANE 4u
-#define OPEN_MAX       256u
+constexpr unsigned ARMED_PER_LANE = 4;
+constexpr unsigned OPEN_MAX = 256;
 
 struct server_stream;
 

@@ -6,7 +6,7 @@
 
 struct rpc_client;
 
-#define RPC_SPREAD_LINKS 3u
+constexpr unsigned RPC_SPREAD_LINKS = 3;
 
 /* From now on, RPC_DATA calls take turns on RPC_SPREAD_LINKS connections. */
 void rpc_client_spread_data(struct rpc_client *client);

@@ -39,21 +39,21 @@
 #include "common/thread/backoff.h"
 #include "common/thread/lock_guard.h"
 
-#define NAP_MS_UP   100
-#define NAP_MS_DOWN 50
-#define POLL_MS     100
+constexpr int NAP_MS_UP = 100;
+constexpr int NAP_MS_DOWN = 50;
+constexpr int POLL_MS = 100;
 
 /* How often a frame is continued that a wire has not taken at once. */
-#define FLUSH_MS 1
+constexpr int FLUSH_MS = 1;
 
 /* A stream is busy if its frames are no further apart. */
-#define BUSY_MS 200
+constexpr int BUSY_MS = 200;
 
 /* Initial and maximum backoff before reconnecting. */
-#define PAUSE_MS_MIN 50
-#define PAUSE_MS_MAX 1000
+constexpr int PAUSE_MS_MIN = 50;
+constexpr int PAUSE_MS_MAX = 1000;
 
-#define QUEUE_BYTES_MAX ((size_t)32 << 20)
+constexpr size_t QUEUE_BYTES_MAX = (size_t)32 << 20;
 
 enum stream_state {
     STREAM_PAUSING,

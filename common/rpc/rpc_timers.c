@@ -13,7 +13,7 @@
 #include "common/thread/worker.h"
 
 /* A wait that is this late is interrupted. */
-#define OVERDUE_MS 250
+constexpr int OVERDUE_MS = 250;
 
 /* A thread in rpc_timers_next_event(). */
 struct wait {

@@ -6,10 +6,10 @@
 
 #include "common/clock.h"
 
-#define BAR_MS  200   /* between changes of the bar */
-#define LINE_MS 10000 /* between lines */
-#define BAR_MAX 30    /* columns */
-#define BAR_MIN 5
+constexpr int BAR_MS = 200;    /* between changes of the bar */
+constexpr int LINE_MS = 10000; /* between lines */
+constexpr int BAR_MAX = 30;    /* columns */
+constexpr int BAR_MIN = 5;
 
 void progress_init(struct progress *progress, FILE *file)
 {

@@ -3,7 +3,7 @@
 
 #include "common/err.h"
 
-#define UNIT_NAME_SIZE 256
+constexpr int UNIT_NAME_SIZE = 256;
 
 /* The name for the normalized absolute `path`, such as "mnt-a\x2db.mount" for
  * "/mnt/a-b" and the type "mount". Errors: -ENAMETOOLONG */

@@ -8,7 +8,7 @@
 #include "common/clock.h"
 
 /* How often a pause checks for an interruption. */
-#define STEP_MS 50
+constexpr int STEP_MS = 50;
 
 struct backoff backoff_until(int64_t deadline_ms, int64_t pause_ms)
 {

@@ -9,10 +9,10 @@
 #include "common/clock.h"
 #include "common/fd_io.h"
 
-#define PERIOD_MS 100
+constexpr int PERIOD_MS = 100;
 
 /* In processors. */
-#define IDLE_MIN 0.5
+constexpr double IDLE_MIN = 0.5;
 
 /* The two numbers of /proc/uptime, in seconds. The idle time is the sum over
  * all processors. /proc/stat is more detailed, but slow on large machines. */

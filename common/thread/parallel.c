@@ -6,7 +6,7 @@
 
 #include "common/thread/thread_pool.h"
 
-#define CHUNK_MIN 8u
+constexpr unsigned CHUNK_MIN = 8;
 
 struct loop {
     parallel_cb *run;

@@ -5,7 +5,7 @@
 
 #include "common/err.h"
 
-#define PARALLEL_THREADS 16u
+constexpr unsigned PARALLEL_THREADS = 16;
 
 typedef int parallel_cb(void *context, size_t index);
 
@@ -15,7 +15,7 @@ typedef int parallel_cb(void *context, size_t index);
 MUST_CHECK int parallel_for(size_t n, parallel_cb *run, void *context);
 
 /* Enough small reads at a time to hide the latency of a distant cluster. */
-#define PARALLEL_READS 128u
+constexpr unsigned PARALLEL_READS = 128;
 
 /* As parallel_for(), on `n_threads` threads, 1..PARALLEL_READS. */
 MUST_CHECK int parallel_for_on(unsigned n_threads,
@@ -25,7 +25,7 @@ MUST_CHECK int parallel_for_on(unsigned n_threads,
 
 /* As parallel_for_on(), with 1..PARALLEL_CHUNK_MAX indexes per call. Chunks are
  * smaller if that gives more threads work. */
-#define PARALLEL_CHUNK_MAX 64u
+constexpr unsigned PARALLEL_CHUNK_MAX = 64;
 typedef int parallel_chunk_cb(void *context, size_t first, size_t n);
 MUST_CHECK int parallel_for_chunks(unsigned n_threads,
                                    size_t n,

@@ -14,7 +14,7 @@
 #include "common/local_dir.h"
 
 /* Its place in /proc/PID/stat, counted from the command name. */
-#define START_TIME_FIELD 20
+constexpr int START_TIME_FIELD = 20;
 
 /* /proc may belong to another pid namespace, where ids mean other threads. */
 static bool is_proc_ours(void)

@@ -11,7 +11,7 @@
 #include "common/thread/lock_guard.h"
 #include "common/thread/worker_impl.h"
 
-#define IDLE_MAX 3u
+constexpr unsigned IDLE_MAX = 3;
 
 static struct {
     pthread_mutex_t lock;   /* guards the fields below and all shared workers */

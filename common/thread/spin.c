@@ -7,10 +7,10 @@
 #include "common/thread/cpu_load.h"
 
 /* At worst, one wait in 2^MISSES_MAX spins. */
-#define MISSES_MAX 10u
+constexpr unsigned MISSES_MAX = 10;
 
 /* A wait that begins this soon after a spin was queued behind it. */
-#define QUEUED_NS 30000
+constexpr int QUEUED_NS = 30000;
 
 static bool record(struct spin *spin, bool is_hit)
 {

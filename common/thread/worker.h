@@ -15,7 +15,7 @@
 #include "common/thread/job_local.h"
 
 /* Returned by a step: run again only when woken. */
-#define WORKER_NO_TIMER INT64_C(-1)
+constexpr int64_t WORKER_NO_TIMER = -1;
 
 /* Do one step of work, with no lock of the worker held. Returns the delay in
  * milliseconds after which to run again without a wake-up (0: immediately), or

@@ -17,15 +17,15 @@
 #include "common/tls/identity.h"
 #include "common/tls/pem_file.h"
 
-#define YEAR_S      ((int64_t)365 * 86400)
-#define OWN_VALID_S (30 * YEAR_S)
-#define SERIAL_BITS 127
+constexpr int64_t YEAR_S = (int64_t)365 * 86400;
+constexpr int64_t OWN_VALID_S = 30 * YEAR_S;
+constexpr int SERIAL_BITS = 127;
 
 /* The minimum strength of a requester's key: that of P-256 or RSA-3072. */
-#define SECURITY_BITS_MIN 128
+constexpr int SECURITY_BITS_MIN = 128;
 
 /* Certificates are backdated, for clocks that are behind. */
-#define CLOCK_SKEW_S 3600
+constexpr int CLOCK_SKEW_S = 3600;
 
 struct authority {
     struct pem_file file; /* owned */

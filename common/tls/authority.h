@@ -34,7 +34,7 @@ bool authority_is_in_bundle(const struct authority *authority,
                             const char *authorities);
 
 /* How long identities are valid by default: ten years, in seconds. */
-#define AUTHORITY_VALID_S ((int64_t)3650 * 86400)
+constexpr int64_t AUTHORITY_VALID_S = (int64_t)3650 * 86400;
 
 /* Create a key and a certificate for `role`, valid for `valid_s` seconds from
  * now. They are written, in the format of identity_load(), to a new file that
@@ -47,7 +47,7 @@ MUST_CHECK int authority_issue(const struct authority *authority,
 
 /* Lifetime of the renewable identities that nodes issue to each other: a year,
  * in seconds. */
-#define AUTHORITY_RENEWABLE_VALID_S ((int64_t)365 * 86400)
+constexpr int64_t AUTHORITY_RENEWABLE_VALID_S = (int64_t)365 * 86400;
 
 /* Issue a certificate for `role` and the key in a signing request
  * (common/tls/key_request.h). `request` may be untrusted input. `*ret_pem`
@@ -62,7 +62,7 @@ MUST_CHECK int authority_sign_request(const struct authority *authority,
                                       int64_t valid_s,
                                       char **ret_pem);
 
-#define AUTHORITY_FINGERPRINT_SIZE 32
+constexpr int AUTHORITY_FINGERPRINT_SIZE = 32;
 
 /* The SHA-256 of the authority's certificate. Errors: -ENOMEM */
 MUST_CHECK int authority_fingerprint(

@@ -16,8 +16,8 @@
 #include "common/tls/pem_file.h"
 
 /* The cache is set-associative, with room for all identities of a cluster. */
-#define N_SETS 1024u
-#define N_WAYS 8u
+constexpr unsigned N_SETS = 1024;
+constexpr unsigned N_WAYS = 8;
 
 struct entry {
     struct certificate certificate;

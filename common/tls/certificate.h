@@ -6,7 +6,7 @@
 #include "common/err.h"
 
 /* A serial number has at most 20 bytes (RFC 5280, 4.1.2.2). */
-#define CERTIFICATE_SERIAL_SIZE 41
+constexpr int CERTIFICATE_SERIAL_SIZE = 41;
 
 struct certificate {
     /* As `openssl x509 -serial` prints it. Of a longer one, the last digits. */

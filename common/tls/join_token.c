@@ -19,13 +19,13 @@
 #include "common/encoding.h"
 #include "common/tls/authority.h"
 
-#define VERSION        1u
-#define SIZE           66u
-#define MAC_INPUT_SIZE 47u /* the bytes before the MAC */
-#define SUMMED_SIZE    63u /* the bytes before the checksum */
+constexpr unsigned VERSION = 1;
+constexpr unsigned SIZE = 66;
+constexpr unsigned MAC_INPUT_SIZE = 47; /* the bytes before the MAC */
+constexpr unsigned SUMMED_SIZE = 63;    /* the bytes before the checksum */
 
 /* How far the issuer's clock may be ahead. */
-#define CLOCK_SKEW_MS 300000
+constexpr int CLOCK_SKEW_MS = 300000;
 
 /* ------------------------------------------------------------------- bytes */
 

@@ -16,11 +16,11 @@
 struct authority;
 
 /* Buffer size for any token as text, including the NUL. */
-#define JOIN_TOKEN_SIZE 89
+constexpr int JOIN_TOKEN_SIZE = 89;
 
-#define JOIN_TOKEN_MAC_SIZE    16
-#define JOIN_TOKEN_NODES_MAX   256u
-#define JOIN_TOKEN_VALID_S_MAX 2592000u /* 30 days */
+constexpr int JOIN_TOKEN_MAC_SIZE = 16;
+constexpr unsigned JOIN_TOKEN_NODES_MAX = 256;
+constexpr unsigned JOIN_TOKEN_VALID_S_MAX = 2592000; /* 30 days */
 
 /* The message for a token that is used or superseded; takes the node id. */
 #define JOIN_TOKEN_USED                                                  \

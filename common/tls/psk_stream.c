@@ -20,20 +20,20 @@
 
 #include "common/tls/identity.h"
 
-#define RECORD_SIZE ((size_t)SSL3_RT_MAX_PLAIN_LENGTH)
+constexpr size_t RECORD_SIZE = (size_t)SSL3_RT_MAX_PLAIN_LENGTH;
 
 /* So much is encrypted or decrypted at a time, while it is in the processor's
  * cache. A small message with 64 KiB of data fits. */
-#define BATCH_SIZE (68u << 10)
+constexpr unsigned BATCH_SIZE = 68u << 10;
 
 /* A record has a header, a type and a tag. This allows for a key update too. */
-#define BATCH_OVERHEAD 512u
+constexpr unsigned BATCH_OVERHEAD = 512;
 
 /* The fastest of the ciphers that every implementation has. */
 #define PREFERRED_CIPHER TLS1_3_RFC_AES_128_GCM_SHA256
 
 /* The codes of the ciphers of TLS 1.3 follow this one. */
-#define TLS13_CODES 0x1300u
+constexpr unsigned TLS13_CODES = 0x1300;
 
 struct batch {
     uint8_t *data; /* borrowed; NULL: no write is in progress */

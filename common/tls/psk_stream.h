@@ -16,12 +16,12 @@
 
 #include "common/err.h"
 
-#define PSK_STREAM_KEY_SIZE      32
-#define PSK_STREAM_IDENTITY_SIZE 24
+constexpr int PSK_STREAM_KEY_SIZE = 32;
+constexpr int PSK_STREAM_IDENTITY_SIZE = 24;
 
 /* A sender updates its key after this many records, which is well within the
  * limit of RFC 8446, section 5.5. */
-#define PSK_STREAM_KEY_RECORDS (1u << 17)
+constexpr unsigned PSK_STREAM_KEY_RECORDS = 1u << 17;
 
 struct psk_stream;
 

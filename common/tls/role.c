@@ -9,7 +9,7 @@
 
 #include "common/config.h"
 
-#define ID_DIGITS 16
+constexpr int ID_DIGITS = 16;
 
 static const char *const kinds[] = { [ROLE_NODE] = "node/",
                                      [ROLE_CLIENT] = "client/",

@@ -14,8 +14,8 @@ enum role_kind {
 
 /* Buffer sizes for any name and for any role as text, including the NUL. They
  * match the length limit of a certificate's name. */
-#define ROLE_NAME_SIZE 40
-#define ROLE_TEXT_SIZE 64
+constexpr int ROLE_NAME_SIZE = 40;
+constexpr int ROLE_TEXT_SIZE = 64;
 
 struct role {
     enum role_kind kind;

@@ -9,10 +9,10 @@
 #include "common/tls/identity.h"
 #include "common/tls/pem_file.h"
 
-#define TIMEOUT_S 5
+constexpr int TIMEOUT_S = 5;
 
 /* How often OpenSSL polls for a reply. */
-#define POLL_MS 10
+constexpr int POLL_MS = 10;
 
 /* The certificate of the chain that has the fingerprint, borrowed, or NULL. */
 static X509 *find_authority(STACK_OF(X509) * chain, const uint8_t *fingerprint)

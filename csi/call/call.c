@@ -18,9 +18,9 @@
 #include "common/crypto/digest.h"
 #include "common/thread/backoff.h"
 
-#define LOCKS        CLAIMS "/.locks"
-#define LOCK_WAIT_MS 3000
-#define LOCK_POLL_MS 50
+#define LOCKS CLAIMS "/.locks"
+constexpr int LOCK_WAIT_MS = 3000;
+constexpr int LOCK_POLL_MS = 50;
 
 void call_init(struct call *call, const struct driver *driver)
 {

@@ -12,7 +12,7 @@
 #include "common/fd_io.h"
 #include "common/thread/spawn.h"
 
-#define WORDS_MAX 12
+constexpr int WORDS_MAX = 12;
 
 /* Files in memory, because a pipe would end the command if the driver dies. */
 struct outputs {

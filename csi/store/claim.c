@@ -32,8 +32,8 @@
 #include "csi/store/snapshots.h"
 #include "csi/store/tree_removal.h"
 
-#define RECORD          "record"
-#define RECORD_SIZE_MAX 4096
+#define RECORD "record"
+constexpr int RECORD_SIZE_MAX = 4096;
 
 static const char *home_of(struct call *call, const char *id)
 {

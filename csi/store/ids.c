@@ -7,8 +7,8 @@
 #include "common/text/path.h"
 #include "common/text/utf8.h"
 
-#define PLAIN_LENGTH_MAX 63 /* so that two and an '@' make an id */
-#define HASH_SIZE        20u
+constexpr int PLAIN_LENGTH_MAX = 63; /* so that two and an '@' make an id */
+constexpr unsigned HASH_SIZE = 20;
 
 #define PLAIN_CHARACTERS \
     "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-"

@@ -10,8 +10,8 @@
 
 #include "csi/call/call.h"
 
-#define ID_LENGTH_MAX 128 /* the specification's limit on strings */
-#define CLAIM_DATA    "data"
+constexpr int ID_LENGTH_MAX = 128; /* the specification's limit on strings */
+#define CLAIM_DATA "data"
 
 /* Turn a name that the orchestrator has chosen into the id of a claim, or the
  * name of a snapshot. Up to 63 letters, digits and inner hyphens stay as they

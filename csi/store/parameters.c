@@ -6,8 +6,8 @@
 
 #include "csi/call/tool.h"
 
-#define POLICY_SIZE_MAX  256
-#define VALUE_LENGTH_MAX 64
+constexpr int POLICY_SIZE_MAX = 256;
+constexpr int VALUE_LENGTH_MAX = 64;
 #define VALUE_CHARACTERS \
     "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789:+,."
 

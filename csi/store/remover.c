@@ -14,9 +14,9 @@
 #include "csi/store/claim.h"
 #include "csi/store/ids.h"
 
-#define PAUSE_MS 200
-#define BUSY_MS  2000  /* after a locked record */
-#define IDLE_MS  30000 /* also after a failure */
+constexpr int PAUSE_MS = 200;
+constexpr int BUSY_MS = 2000;  /* after a locked record */
+constexpr int IDLE_MS = 30000; /* also after a failure */
 
 static int purge(const struct driver *driver, const char *name)
 {

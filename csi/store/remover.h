@@ -6,7 +6,7 @@
 #include "csi/call/call.h"
 
 /* Several, so that a large claim does not hold up the others. */
-#define REMOVER_THREADS 4
+constexpr int REMOVER_THREADS = 4;
 
 /* Zero-initialize it. It runs until the process ends. */
 struct remover {

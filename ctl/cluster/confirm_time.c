@@ -9,7 +9,7 @@
 #include "common/clock.h"
 #include "ctl/status/status.h"
 
-#define STATUS_MS 3000
+constexpr int STATUS_MS = 3000;
 
 /* One node is enough, because the others read its clock. `boot_ms` is the
  * confirmed time less clock_boot_ms(). */

@@ -234,7 +234,7 @@ static int issue_first(const struct host_setup *setup,
 /* Those of the cluster, and then two for each node. */
 static const char *const cluster_files[] = { NODE_FILES_KEYS, "authority.pem",
                                              "admin.pem" };
-#define N_CLUSTER_FILES (sizeof cluster_files / sizeof *cluster_files)
+constexpr size_t N_CLUSTER_FILES = sizeof cluster_files / sizeof *cluster_files;
 
 static bool find_path(const char *dir, size_t index, char *ret_path)
 {

@@ -11,11 +11,11 @@
 #include "common/config.h"
 #include "common/thread/backoff.h"
 
-#define FETCH_MS 10000 /* longer than an election */
+constexpr int FETCH_MS = 10000; /* longer than an election */
 
 /* A session expires after 15 s, counted again after a change of leader. */
-#define RELEASE_MS 45000
-#define POLL_MS    200
+constexpr int RELEASE_MS = 45000;
+constexpr int POLL_MS = 200;
 
 /* The mounts to evict. */
 struct victims {

@@ -11,10 +11,10 @@
 #include "common/object/policy.h"
 #include "ctl/policy/cluster_policy.h"
 
-#define LINE_SIZE 256u
+constexpr unsigned LINE_SIZE = 256;
 
 /* A host may need this long to reboot. */
-#define REBOOT_S 120u
+constexpr unsigned REBOOT_S = 120;
 
 /* Times are seconds and rates are bytes per second, which `set` accepts too. */
 static void put_json(json_t **object, Gabion__Setting setting, uint64_t value)

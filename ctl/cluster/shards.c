@@ -20,10 +20,10 @@
 #include "common/config.h"
 #include "ctl/status/slot_balance.h"
 
-#define POLL_NS 200000000
+constexpr int POLL_NS = 200000000;
 
 /* Without progress for this long, a waiting command says where to look. */
-#define HINT_MS 60000
+constexpr int HINT_MS = 60000;
 
 /* What the administrator wants. */
 struct target {

@@ -24,13 +24,13 @@
 #include "ctl/dashboard/web_server.h"
 
 /* The pause between samples while a browser reads them, and otherwise. */
-#define WATCHED_PAUSE_MS 1900
-#define IDLE_PAUSE_MS    10000
+constexpr int WATCHED_PAUSE_MS = 1900;
+constexpr int IDLE_PAUSE_MS = 10000;
 
 /* The least pause for each node, which matters from a thousand on. */
-#define NODE_PAUSE_MS 2
+constexpr int NODE_PAUSE_MS = 2;
 
-#define SAVE_PERIOD_MS 60000
+constexpr int SAVE_PERIOD_MS = 60000;
 
 /* After start-up, only the worker accesses the members below `worker`. */
 struct dashboard {

@@ -6,9 +6,9 @@
 
 #include "common/err.h"
 
-#define DASHBOARD_PORT 7600
+constexpr int DASHBOARD_PORT = 7600;
 
-#define DASHBOARD_TOKEN_LENGTH 32u
+constexpr unsigned DASHBOARD_TOKEN_LENGTH = 32;
 
 /* Passes the token of `gabion server` to each start of its dashboard. */
 #define DASHBOARD_TOKEN_VARIABLE "GABION_DASHBOARD_TOKEN"

@@ -11,13 +11,13 @@
 #include "common/fd_io.h"
 #include "ctl/status/activity.h"
 
-#define DAY_S 86400
+constexpr int DAY_S = 86400;
 
-#define CAPACITY_STEP_S_MIN 10
+constexpr int CAPACITY_STEP_S_MIN = 10;
 
 /* The bounds of the period from which the growth is computed. */
-#define GROWTH_S_MIN 3600
-#define GROWTH_S_MAX (7 * DAY_S)
+constexpr int GROWTH_S_MIN = 3600;
+constexpr int GROWTH_S_MAX = 7 * DAY_S;
 
 /* The key that identifies a history file. Its value is the cluster's id. */
 #define FILE_KEY "gabion_dashboard_history"

@@ -12,10 +12,10 @@
 #include "common/err.h"
 #include "ctl/dashboard/sample.h"
 
-#define HISTORY_ACTIVITY_S   900
-#define HISTORY_CAPACITY_S   (INT64_C(30) * 86400)
-#define HISTORY_CAPACITY_MAX 512u
-#define HISTORY_EVENTS_MAX   200u
+constexpr int HISTORY_ACTIVITY_S = 900;
+constexpr int64_t HISTORY_CAPACITY_S = INT64_C(30) * 86400;
+constexpr unsigned HISTORY_CAPACITY_MAX = 512;
+constexpr unsigned HISTORY_EVENTS_MAX = 200;
 
 /* All members are owned. */
 struct history {

@@ -13,7 +13,7 @@
 #define SCHEME "Basic "
 
 /* The length limit of "USER:PASSWORD". */
-#define CREDENTIALS_SIZE_MAX 1024u
+constexpr unsigned CREDENTIALS_SIZE_MAX = 1024;
 
 static char *trim(char *text)
 {

@@ -9,7 +9,7 @@
 #include "common/err.h"
 
 /* Failed attempts are not limited, so short passwords are refused. */
-#define LOGIN_PASSWORD_LENGTH_MIN 12u
+constexpr unsigned LOGIN_PASSWORD_LENGTH_MIN = 12;
 
 /* Zero it; release it with login_clear(). */
 struct login {

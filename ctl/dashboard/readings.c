@@ -15,16 +15,16 @@
 #include "ctl/tree/snapshot.h"
 #include "ctl/util/backup_figures.h"
 
-#define TIMEOUT_MS      3000
-#define SPACE_PERIOD_MS 10000
+constexpr int TIMEOUT_MS = 3000;
+constexpr int SPACE_PERIOD_MS = 10000;
 
 /* The accounts need a scan of all objects. The pause after it is at least this
  * long, and this multiple of its duration. */
-#define ACCOUNTS_PAUSE_MS     15000
-#define ACCOUNTS_PAUSE_FACTOR 100
+constexpr int ACCOUNTS_PAUSE_MS = 15000;
+constexpr int ACCOUNTS_PAUSE_FACTOR = 100;
 
 /* The page refers to a command for the rest of a longer list. */
-#define ROWS_MAX 1000u
+constexpr unsigned ROWS_MAX = 1000;
 
 /* All pointers are borrowed. */
 struct query {

@@ -3,7 +3,7 @@
 #include <sys/param.h>
 
 /* The estimate never claims more than this part of the queue. */
-#define ESTIMATED_MAX 0.95
+constexpr double ESTIMATED_MAX = 0.95;
 
 /* The bytes to restore for an average object; 0 if that is not known. */
 static double estimate_object_bytes(const struct cluster_status *status)

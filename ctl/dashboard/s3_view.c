@@ -7,8 +7,8 @@
 #include "cluster/map/cluster_s3.h"
 #include "cluster/meta/ino.h"
 
-#define TIMEOUT_MS 2000
-#define ROWS_MAX   1000u
+constexpr int TIMEOUT_MS = 2000;
+constexpr unsigned ROWS_MAX = 1000;
 
 json_t *s3_view_users(const struct cluster_map *map)
 {

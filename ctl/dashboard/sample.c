@@ -13,8 +13,8 @@
 #include "common/log.h"
 #include "ctl/status/node_list.h"
 
-#define TIMEOUT_MS  3000
-#define ELECTION_MS 1000 /* how long an election may delay a sample */
+constexpr int TIMEOUT_MS = 3000;
+constexpr int ELECTION_MS = 1000; /* how long an election may delay a sample */
 
 void sampler_close(struct sampler *sampler)
 {

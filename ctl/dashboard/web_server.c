@@ -26,10 +26,10 @@
 #include "ctl/dashboard/login.h"
 #include "ctl/dashboard/peer_user.h"
 
-#define CONNECTIONS_MAX          512u
-#define CONNECTIONS_PER_PEER_MAX 128u
-#define IDLE_S                   30u
-#define LOG_PERIOD_MS            10000
+constexpr unsigned CONNECTIONS_MAX = 512;
+constexpr unsigned CONNECTIONS_PER_PEER_MAX = 128;
+constexpr unsigned IDLE_S = 30;
+constexpr int LOG_PERIOD_MS = 10000;
 
 /* A GnuTLS priority string. */
 #define TLS_PRIORITIES "NORMAL:-VERS-TLS1.0:-VERS-TLS1.1"

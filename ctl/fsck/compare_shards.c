@@ -10,7 +10,7 @@
 #include "cluster/validate/validate.h"
 #include "common/clock.h"
 
-#define POLL_NS 20000000
+constexpr int POLL_NS = 20000000;
 
 struct comparison {
     struct rpc_client *rpc;        /* borrowed */

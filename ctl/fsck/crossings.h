@@ -27,10 +27,10 @@
 #include "common/err.h"
 #include "proto/metadata.pb-c.h"
 
-#define CROSSINGS_ROUNDS 50u
+constexpr unsigned CROSSINGS_ROUNDS = 50;
 
 /* Maximum entries and inodes in a round: half a gigabyte of memory. */
-#define CROSSINGS_MAX (10u << 20)
+constexpr unsigned CROSSINGS_MAX = 10u << 20;
 
 struct crossings;
 

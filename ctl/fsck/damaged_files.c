@@ -11,7 +11,7 @@
 #include "common/terminal/path_print.h"
 
 /* The most ranges of a file that the text output lists. */
-#define RANGES_PRINTED_MAX 3u
+constexpr unsigned RANGES_PRINTED_MAX = 3;
 
 int damaged_files_add(struct damaged_files *files,
                       const struct object_extent *extent,

@@ -15,17 +15,17 @@
 #include "client/bulk/light_client.h"
 
 /* The most ancestors that are followed, in case they form a cycle. */
-#define DEPTH_MAX 4096u
+constexpr unsigned DEPTH_MAX = 4096;
 
 /* A shard is skipped after this many consecutive timeouts, which take seconds
  * each. One is not enough, because a single locked directory can cause it. */
-#define TIMEOUTS_MAX 3u
+constexpr unsigned TIMEOUTS_MAX = 3;
 
 /* Entries of a directory per request. */
-#define ENTRIES 4096u
+constexpr unsigned ENTRIES = 4096;
 
 /* The most snapshots whose files are named. Each takes a scan of all names. */
-#define SEARCHES_MAX 16u
+constexpr unsigned SEARCHES_MAX = 16;
 
 /* An extent on a damaged object, and the snapshots that have it. */
 struct kept_extent {

@@ -12,10 +12,10 @@
 #include "ctl/fsck/fsck_data.h"
 #include "ctl/fsck/usage_audit.h"
 
-#define POLL_NS 100000000
+constexpr int POLL_NS = 100000000;
 
 /* The most cross-shard errors that are described, as for each shard. */
-#define DESCRIBED_MAX 100u
+constexpr unsigned DESCRIBED_MAX = 100;
 
 struct run {
     struct rpc_client *rpc;  /* borrowed */

@@ -20,16 +20,17 @@
 #include "ctl/fsck/quick_check.h"
 #include "ctl/status/status.h"
 
-#define PAGE 1024u /* objects that are checked together; at most FIND_MAX */
+/* Objects that are checked together; at most FIND_MAX. */
+constexpr unsigned PAGE = 1024;
 
 /* How many checks must find damage, and the pause between them. */
-#define N_CHECKS 3
-#define PAUSE_NS 200000000
+constexpr int N_CHECKS = 3;
+constexpr int PAUSE_NS = 200000000;
 
-#define CALL_TIMEOUT_MS 10000
+constexpr int CALL_TIMEOUT_MS = 10000;
 
 /* The most objects whose files are listed; the worst come first. */
-#define NAMED_MAX 10000u
+constexpr unsigned NAMED_MAX = 10000;
 
 struct fsck {
     struct rpc_client *rpc;             /* borrowed */

@@ -11,7 +11,7 @@
 
 #include "client/bulk/light_client.h"
 
-#define LEND_MAX 256u /* objects in one op */
+constexpr unsigned LEND_MAX = 256; /* objects in one op */
 
 /* ---------------------------------------------------------- restoring loans */
 

@@ -8,8 +8,8 @@
 #include "common/clock.h"
 #include "common/object/stripe.h"
 
-#define GET_TIMEOUT_MS 10000
-#define BUF_ALIGN      64u
+constexpr int GET_TIMEOUT_MS = 10000;
+constexpr unsigned BUF_ALIGN = 64;
 
 /* A stripe being checked. Masks have bit i set for block i. */
 struct stripe {

@@ -7,7 +7,7 @@
 #include "cluster/calls/routes.h"
 
 /* A borrower reports whether it uses an object under any loan number. */
-#define ANY_LOAN 1u
+constexpr unsigned ANY_LOAN = 1;
 
 static int call(const struct object_states *query,
                 Gabion__JudgeObjectsReply **ret_reply,

@@ -7,7 +7,7 @@
 #include "common/thread/lock_guard.h"
 #include "common/thread/thread_pool.h"
 
-#define THREADS 4u
+constexpr unsigned THREADS = 4;
 
 /* What the threads share. */
 struct page_work {

@@ -9,7 +9,7 @@
 #include "ctl/fsck/page_check.h"
 
 /* Maximum number of objects in one survey: the nodes' limit per request. */
-#define QUICK_CHECK_MAX 1024u
+constexpr unsigned QUICK_CHECK_MAX = 1024;
 
 /* Set each object's `state` from the nodes' indexes. An object keeps
  * `needs_check`, for a full check, if it lacks blocks that cannot be on an

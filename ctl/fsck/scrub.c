@@ -13,7 +13,7 @@
 #include "common/terminal/progress.h"
 #include "ctl/fsck/scrub_replicas.h"
 
-#define POLL_NS 500000000
+constexpr int POLL_NS = 500000000;
 
 struct scrub_options {
     bool now;            /* begin a pass and wait for its end */

@@ -8,13 +8,13 @@
 #include "common/clock.h"
 #include "common/thread/backoff.h"
 
-#define POLL_NS 100000000
+constexpr int POLL_NS = 100000000;
 
 /* How long replicas may take to apply the op that begins a comparison. */
-#define BEGIN_WAIT_MS 10000
+constexpr int BEGIN_WAIT_MS = 10000;
 
 /* How long to wait for shards that have no leader. */
-#define ELECTION_MS 5000
+constexpr int ELECTION_MS = 5000;
 
 struct scope {
     struct rpc_client *rpc;        /* borrowed */

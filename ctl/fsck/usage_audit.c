@@ -3,7 +3,7 @@
 #include "cluster/usage/usage_client.h"
 #include "proto/stubs.pb-c.h"
 
-#define TIMEOUT_MS 3000
+constexpr int TIMEOUT_MS = 3000;
 
 /* Sums over all shards. */
 struct audit {

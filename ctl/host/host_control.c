@@ -8,9 +8,9 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#define NAME       "control"
-#define BACKLOG    8
-#define REQUEST_MS 5000
+#define NAME "control"
+constexpr int BACKLOG = 8;
+constexpr int REQUEST_MS = 5000;
 
 struct reply {
     int32_t rc;

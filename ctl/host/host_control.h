@@ -15,10 +15,12 @@ enum host_change {
     HOST_CONFIRM_KEY /* the owner has saved the recovery key */
 };
 
-#define HOST_CHANGE_MASK 0xffu
+constexpr unsigned HOST_CHANGE_MASK = 0xff;
 
-#define HOST_FORCED    0x100u /* give up a disk that may have the only copies */
-#define HOST_FOR_SPACE 0x200u /* a second disk becomes no mirror */
+/* Give up a disk that may have the only copies. */
+constexpr unsigned HOST_FORCED = 0x100;
+
+constexpr unsigned HOST_FOR_SPACE = 0x200; /* a second disk becomes no mirror */
 
 /* In the directory of a new disk: what the command has copied of the working
  * disk that it replaces (host_copy.h). The server completes that. */

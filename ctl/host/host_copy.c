@@ -35,16 +35,16 @@
 #define SKIPPED \
     "@(lock|lost+found|meta-outdated-*|" UNFINISHED "|" COPIED_DISK_MARKER ")"
 
-#define CHUNK_SIZE  ((size_t)1 << 20)
-#define SECTOR_SIZE ((size_t)4096)
+constexpr size_t CHUNK_SIZE = (size_t)1 << 20;
+constexpr size_t SECTOR_SIZE = 4096;
 
 /* Each can take the disk seconds, so beyond this a rebuild is faster. */
-#define BAD_SECTORS_MAX 256u
+constexpr unsigned BAD_SECTORS_MAX = 256;
 
-#define RECENT_S        2
-#define LIVE_PASSES_MAX 4u
-#define LITTLE_BYTES    (UINT64_C(64) << 20)
-#define DEPTH_MAX       16u
+constexpr int RECENT_S = 2;
+constexpr unsigned LIVE_PASSES_MAX = 4;
+constexpr uint64_t LITTLE_BYTES = UINT64_C(64) << 20;
+constexpr unsigned DEPTH_MAX = 16;
 
 struct pass {
     bool is_final;

@@ -7,7 +7,7 @@
 #include "common/err.h"
 
 /* The most nodes that one command makes on a host. */
-#define HOST_DISKS_MAX 256u
+constexpr unsigned HOST_DISKS_MAX = 256;
 
 /* Zero it; release with host_disks_clear(). */
 struct host_disks {

@@ -13,9 +13,9 @@
 #include "ctl/host/host_disks.h"
 #include "ctl/util/program.h"
 
-#define UNIT           "gabion-storaged@%" PRIu32
-#define UNIT_NAME_SIZE 32
-#define DROP_IN_DIR    "/etc/systemd/system/" UNIT ".service.d"
+#define UNIT "gabion-storaged@%" PRIu32
+constexpr int UNIT_NAME_SIZE = 32;
+#define DROP_IN_DIR "/etc/systemd/system/" UNIT ".service.d"
 
 static void print_path(const char *path, FILE *file)
 {

@@ -22,8 +22,8 @@
 #include "common/tls/identity.h"
 #include "ctl/cluster/create.h"
 
-#define PATIENCE_MS 4000
-#define POLL_MS     200
+constexpr int PATIENCE_MS = 4000;
+constexpr int POLL_MS = 200;
 
 /* What a command knows about the cluster. */
 struct view {

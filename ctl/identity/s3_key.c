@@ -13,7 +13,7 @@
 #include "common/encoding.h"
 #include "common/terminal/path_print.h"
 
-#define LIFE_S_MAX (3650u * 86400)
+constexpr unsigned LIFE_S_MAX = 3650u * 86400;
 
 int s3_key_find_user(const struct cluster_map *map,
                      const char *name,

@@ -10,7 +10,7 @@
 #include "ctl/host/host_service.h"
 #include "ctl/util/node_wait.h"
 
-#define REGISTER_MS 120000
+constexpr int REGISTER_MS = 120000;
 
 /* The packaged unit reads the configuration only from NODE_FILES_DIR. */
 static bool has_units(const struct host_setup *setup)

@@ -20,8 +20,8 @@
 #include "proto/stubs.pb-c.h"
 
 /* The cluster may have to elect a leader first. */
-#define CALL_MS  20000
-#define PAUSE_MS 200
+constexpr int CALL_MS = 20000;
+constexpr int PAUSE_MS = 200;
 
 int join_make_token(const char *authority,
                     uint32_t node,

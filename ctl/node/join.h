@@ -11,7 +11,7 @@
 #include "ctl/node/host_setup.h"
 
 /* Default lifetime of a token, in seconds. */
-#define JOIN_VALID_S 86400u
+constexpr unsigned JOIN_VALID_S = 86400;
 
 /* Create a join token for the `n_nodes` from `node` on, with the authority in
  * the file `authority`. No node is contacted.

@@ -9,7 +9,7 @@
 #include "ctl/node/node.h"
 #include "ctl/util/node_name.h"
 
-#define DURATION_S_DEFAULT 3600u
+constexpr unsigned DURATION_S_DEFAULT = 3600;
 
 /* Mark the nodes that the word names, by their index in the map. */
 static int choose(const struct cluster_map *map,

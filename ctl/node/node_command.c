@@ -17,10 +17,10 @@
 #include "ctl/node/node.h"
 #include "ctl/status/node_list.h"
 
-#define STATS_TIMEOUT_MS 3000
+constexpr int STATS_TIMEOUT_MS = 3000;
 
 /* A longer operand without a dot is not a host name. */
-#define LABEL_LENGTH_MAX 63u
+constexpr unsigned LABEL_LENGTH_MAX = 63;
 
 /* clang-format off */
 static const char help[] =

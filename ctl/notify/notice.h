@@ -4,7 +4,7 @@
 #include "ctl/dashboard/sample.h"
 
 /* The condition of a healthy cluster without warnings. */
-#define NOTICE_ALL_WELL 0u
+constexpr unsigned NOTICE_ALL_WELL = 0;
 
 struct notice {
     /* A checksum of the health, the missing nodes and the warnings. It ignores

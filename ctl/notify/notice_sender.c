@@ -14,7 +14,7 @@
 
 /* The state file has one line: this prefix, and the condition in decimal. */
 #define STATE_PREFIX "gabion notify "
-#define STATE_SIZE   32
+constexpr int STATE_SIZE = 32;
 
 /* Errors: those of open(2) and read(2); -EBADMSG not a state file */
 static int read_state(struct notice_sender *sender)

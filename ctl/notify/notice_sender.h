@@ -11,11 +11,11 @@
 #include "ctl/notify/notice.h"
 
 /* The least delay of a provisional notice. */
-#define NOTICE_SENDER_PROVISIONAL_MS INT64_C(3600000)
+constexpr int64_t NOTICE_SENDER_PROVISIONAL_MS = 3600000;
 
-#define NOTICE_SENDER_REMINDER_MS  INT64_C(86400000)
-#define NOTICE_SENDER_RETRY_MS_MIN INT64_C(10000)
-#define NOTICE_SENDER_RETRY_MS_MAX INT64_C(600000)
+constexpr int64_t NOTICE_SENDER_REMINDER_MS = 86400000;
+constexpr int64_t NOTICE_SENDER_RETRY_MS_MIN = 10000;
+constexpr int64_t NOTICE_SENDER_RETRY_MS_MAX = 600000;
 
 /* The caller zeroes it, sets the first four members and calls
  * notice_sender_init(). The pointers are borrowed and may be NULL. Times are of

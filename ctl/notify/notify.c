@@ -15,7 +15,7 @@
 #include "ctl/notify/notice_sender.h"
 #include "ctl/notify/notify_shell.h"
 
-#define PAUSE_S_MAX 10u /* between samples */
+constexpr unsigned PAUSE_S_MAX = 10; /* between samples */
 
 /* Searched after PATH, which often lacks them. */
 #define MAILER_DIRS "/usr/sbin:/usr/lib"

@@ -6,8 +6,8 @@
 #include "cli/help_options.h"
 #include "ctl/notify/notify.h"
 
-#define DELAY_S     30u
-#define DELAY_S_MAX 86400u
+constexpr unsigned DELAY_S = 30;
+constexpr unsigned DELAY_S_MAX = 86400;
 
 /* clang-format off */
 static const char help[] =

@@ -13,7 +13,7 @@
 #include "common/thread/backoff.h"
 #include "common/thread/spawn.h"
 
-#define POLL_MS 20
+constexpr int POLL_MS = 20;
 #define SUBJECT "GABION_SUBJECT="
 #define HEALTH  "GABION_HEALTH="
 

@@ -3,8 +3,8 @@
 
 #include "ctl/notify/notice.h"
 
-#define NOTIFY_SHELL            "/bin/sh"
-#define NOTIFY_SHELL_TIMEOUT_MS 60000
+#define NOTIFY_SHELL "/bin/sh"
+constexpr int NOTIFY_SHELL_TIMEOUT_MS = 60000;
 
 /* Run the command and wait for it. It gets the subject and the details on its
  * standard input, and the variables GABION_SUBJECT and GABION_HEALTH. SIGCHLD

@@ -16,7 +16,7 @@
 #include "ctl/tree/trash.h"
 #include "proto/wire.h"
 
-#define CALL_MS 3000
+constexpr int CALL_MS = 3000;
 
 struct level {
     uint64_t *directories; /* owned */

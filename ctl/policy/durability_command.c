@@ -15,9 +15,9 @@
 #include "ctl/policy/nines.h"
 #include "ctl/status/status_durability.h"
 
-#define STATS_TIMEOUT_MS 3000
-#define TB               1e12
-#define TABLE_NINES      11
+constexpr int STATS_TIMEOUT_MS = 3000;
+constexpr double TB = 1e12;
+constexpr int TABLE_NINES = 11;
 
 /* clang-format off */
 static const char help[] =

@@ -11,8 +11,8 @@
 #include "common/clock.h"
 #include "ctl/server/subprocess.h"
 
-#define PAUSE_MS_MIN 500
-#define PAUSE_MS_MAX 32000
+constexpr int PAUSE_MS_MIN = 500;
+constexpr int PAUSE_MS_MAX = 32000;
 
 int children_init(struct children *children, bool is_verbose)
 {

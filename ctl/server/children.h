@@ -9,7 +9,7 @@
 #include "common/err.h"
 #include "ctl/host/host_disks.h"
 
-#define CHILDREN_MAX (2 * HOST_DISKS_MAX + 8)
+constexpr unsigned CHILDREN_MAX = 2 * HOST_DISKS_MAX + 8;
 
 struct child;
 

@@ -11,7 +11,7 @@
 
 #include "ctl/server/server_tasks.h"
 
-#define DISK_STEPS_WAIT_MS 120000 /* for the cluster, in each task */
+constexpr int DISK_STEPS_WAIT_MS = 120000; /* for the cluster, in each task */
 
 struct disk_steps;
 

@@ -16,7 +16,7 @@
 #include "ctl/host/host_mounts.h"
 #include "ctl/server/server_files.h"
 
-#define N_NAMES (VAULT_CONFIRMED + 2u)
+constexpr unsigned N_NAMES = VAULT_CONFIRMED + 2u;
 
 /* These include drafts, damaged files and the backups of editors. */
 #define NODE_IDENTITIES "@(@(node|renewed)-+([0-9])|identity).pem*"

@@ -7,7 +7,7 @@
 
 #include "common/crypto/cipher.h"
 
-#define N_DIGITS 64
+constexpr int N_DIGITS = 64;
 
 static_assert(N_DIGITS == 2 * CIPHER_KEY_SIZE);
 

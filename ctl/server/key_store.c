@@ -16,7 +16,7 @@
 #include "ctl/server/server_copies.h"
 #include "ctl/server/server_files.h"
 
-#define GROUP_SIZE 4u /* bytes of a recovery key between hyphens */
+constexpr unsigned GROUP_SIZE = 4; /* bytes of a recovery key between hyphens */
 
 const char *const key_store_names[] = {
     [VAULT_AUTHORITY] = "authority.pem",

@@ -20,9 +20,9 @@
 #include "ctl/server/server_welcome.h"
 
 /* After this, a start shows all warnings, and no longer holds up the boot. */
-#define START_MS 60000
+constexpr int START_MS = 60000;
 
-#define LOCKED_RETRY_MS 4000
+constexpr int LOCKED_RETRY_MS = 4000;
 
 struct server {
     struct server_nodes nodes;

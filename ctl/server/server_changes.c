@@ -21,7 +21,7 @@
 
 /* A takeover cannot begin during a task. This is how long one may go on when a
  * failure has left at most two disks. */
-#define AFTER_FAILURE_MS 10000
+constexpr int AFTER_FAILURE_MS = 10000;
 
 struct wait {
     struct server_task *task; /* borrowed */

@@ -15,7 +15,7 @@
 #include "ctl/policy/nines.h"
 #include "ctl/server/server.h"
 
-#define S3_PORT 9000
+constexpr int S3_PORT = 9000;
 
 /* clang-format off */
 static const char help[] =

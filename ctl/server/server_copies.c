@@ -69,7 +69,7 @@ static const struct cluster_file files[] = {
     { "admin.pem", check_identity },
 };
 
-#define N_FILES (sizeof files / sizeof *files)
+constexpr size_t N_FILES = sizeof files / sizeof *files;
 
 bool server_copies_is_intact(const char *path)
 {

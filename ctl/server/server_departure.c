@@ -10,7 +10,7 @@
 #include "ctl/server/server_copies.h"
 #include "ctl/server/server_files.h"
 
-#define ERASE_MS 30000
+constexpr int ERASE_MS = 30000;
 
 struct erasure {
     struct server_disks *disks; /* borrowed */

@@ -15,7 +15,7 @@
 
 #define MARKER    "taking-over"
 #define WITNESSED "witnessed"
-#define LINE_SIZE (sizeof "0123456789abcdef 0123456789abcdef\n" - 1)
+constexpr size_t LINE_SIZE = sizeof "0123456789abcdef 0123456789abcdef\n" - 1;
 
 static bool starts_with(const char *text, const char *prefix)
 {

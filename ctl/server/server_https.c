@@ -7,7 +7,7 @@
 #include "common/mix64.h"
 #include "common/tls/https_pair.h"
 
-#define POLL_MS 1000
+constexpr int POLL_MS = 1000;
 
 static uint64_t stamp(const char *path)
 {

@@ -17,18 +17,18 @@
 #include "ctl/server/server_programs.h"
 #include "ctl/server/server_state.h"
 
-#define PROBE_MS 2000
+constexpr int PROBE_MS = 2000;
 
 /* The cause of a refusal may pass, as when a hung process ends. The pause until
  * the next attempt is a quarter of the time for which the disk has been out. */
-#define RETRY_MS_MIN  4000
-#define RETRY_MS_MAX  300000
-#define RETRY_MS_DOWN 20000 /* the most while no node runs */
+constexpr int RETRY_MS_MIN = 4000;
+constexpr int RETRY_MS_MAX = 300000;
+constexpr int RETRY_MS_DOWN = 20000; /* the most while no node runs */
 
 /* A disk that the server has continued without needs new replicas. If those
  * filled it at once, the other disk would have to take over again. */
-#define RETURN_BYTES (UINT64_C(8) << 20)
-#define EXIT_FULL    2
+constexpr uint64_t RETURN_BYTES = UINT64_C(8) << 20;
+constexpr int EXIT_FULL = 2;
 
 static const char full_refusal[] =
     "No space left on device: free some, and it returns by itself";

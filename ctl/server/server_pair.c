@@ -8,22 +8,22 @@
 
 /* How long the other disk is given: if it has failed its probe or is gone; if
  * only its node is down; and at a start, when it may be mounted late. */
-#define FAILED_MS  2000
-#define SUSPECT_MS 8000
-#define START_MS   20000
+constexpr int FAILED_MS = 2000;
+constexpr int SUSPECT_MS = 8000;
+constexpr int START_MS = 20000;
 
-#define RETRY_MS 30000
-#define LOOK_MS  2000
+constexpr int RETRY_MS = 30000;
+constexpr int LOOK_MS = 2000;
 
 /* Each check of the metadata stops the node, and is likely to fail again. */
-#define RECHECK_MS 600000
+constexpr int RECHECK_MS = 600000;
 
 /* Each takeover uses up ids, and costs the other disk its metadata. So a disk
  * that keeps failing is kept out, for twice as long each time. */
-#define FREE_TAKEOVERS 3u
-#define HOLD_MS        INT64_C(60000)
-#define DOUBLINGS_MAX  10u
-#define QUIET_MS       (INT64_C(48) * 3600 * 1000)
+constexpr unsigned FREE_TAKEOVERS = 3;
+constexpr int64_t HOLD_MS = 60000;
+constexpr unsigned DOUBLINGS_MAX = 10;
+constexpr int64_t QUIET_MS = INT64_C(48) * 3600 * 1000;
 
 /* Find a node that may have lost its partner, or 0. It serves while no other
  * does or is starting, except a third one, which may be joining or leaving.

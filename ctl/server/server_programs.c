@@ -17,8 +17,8 @@
 #include "ctl/server/server_tasks.h"
 #include "ctl/util/program.h"
 
-#define DESCRIPTORS_MAX 65536u /* as in gabion-storaged@.service */
-#define WORDS_MAX       (HOST_DISKS_MAX + 4)
+constexpr unsigned DESCRIPTORS_MAX = 65536; /* as in gabion-storaged@.service */
+constexpr unsigned WORDS_MAX = HOST_DISKS_MAX + 4;
 
 struct command {
     struct arena arena;

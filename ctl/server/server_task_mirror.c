@@ -11,7 +11,7 @@
 #include "ctl/server/server_files.h"
 #include "ctl/status/change_check.h"
 
-#define REPETITIONS_MAX 3u
+constexpr unsigned REPETITIONS_MAX = 3;
 
 /* It is empty until every file has been told to convert. */
 #define MIRROR_WISH "make-mirror"

@@ -11,7 +11,7 @@
 #include "ctl/server/server_files.h"
 #include "ctl/status/status_conditions.h"
 
-#define STATUS_MS 3000
+constexpr int STATUS_MS = 3000;
 
 int task_open(struct task *task, struct errmsg *msg)
 {

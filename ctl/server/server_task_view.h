@@ -6,10 +6,10 @@
 #include "cluster/health/cluster_status.h"
 #include "ctl/server/server_tasks.h"
 
-#define TASK_PAUSE_MS 200
+constexpr int TASK_PAUSE_MS = 200;
 /* After this, the task reports what it waits for, and a quorum is enough. */
-#define TASK_PATIENCE_MS    20000
-#define TASK_HEALTH_PAUSE_S 5
+constexpr int TASK_PATIENCE_MS = 20000;
+constexpr int TASK_HEALTH_PAUSE_S = 5;
 
 struct task {
     struct server_disks *disks;   /* borrowed */

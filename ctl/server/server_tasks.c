@@ -19,9 +19,9 @@
 #include "ctl/status/change_check.h"
 #include "ctl/status/status_disks.h"
 
-#define CHECK_MS 10000 /* for the shards to locate their blocks */
-#define STUCK_MS 2000
-#define VOTE_MS  10000 /* for two of three nodes to elect leaders */
+constexpr int CHECK_MS = 10000; /* for the shards to locate their blocks */
+constexpr int STUCK_MS = 2000;
+constexpr int VOTE_MS = 10000; /* for two of three nodes to elect leaders */
 
 /* ------------------------------------------------------------------- pairs */
 

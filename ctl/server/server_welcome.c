@@ -14,7 +14,7 @@
 #include "ctl/server/server_tasks.h"
 #include "ctl/status/forecast.h"
 
-#define SEEDS_MAX 3u /* in the printed mount command */
+constexpr unsigned SEEDS_MAX = 3; /* in the printed mount command */
 
 static bool share_disk(const struct server_disk *a, const struct server_disk *b)
 {

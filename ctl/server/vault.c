@@ -20,9 +20,9 @@
 #include "common/crypto/digest.h"
 #include "common/encoding.h"
 
-#define SEALED    "\nsealed "
-#define N_SHARES  255u
-#define THRESHOLD 2u
+#define SEALED "\nsealed "
+constexpr unsigned N_SHARES = 255;
+constexpr unsigned THRESHOLD = 2;
 
 static_assert(DIGEST_SHA256_SIZE == CIPHER_KEY_SIZE);
 

@@ -20,7 +20,7 @@
 
 #include "client/api/mount_source.h"
 
-#define CONNECT_MS 10000
+constexpr int CONNECT_MS = 10000;
 
 struct setup {
     const struct setup_request *request; /* borrowed */

@@ -16,11 +16,11 @@
 
 #include "client/api/mount_source.h"
 
-#define HOSTS_KEY    "Cluster: "
-#define HOSTS_MAX    3u
+#define HOSTS_KEY "Cluster: "
+constexpr unsigned HOSTS_MAX = 3;
 #define DEFAULT_PATH NODE_FILES_DIR "/" MOUNT_SOURCE_IDENTITY
 
-#define FILE_SIZE_MAX 65536u
+constexpr unsigned FILE_SIZE_MAX = 65536;
 
 /* -------------------------------------------------------------------- hosts */
 

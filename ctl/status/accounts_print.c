@@ -8,7 +8,7 @@
 
 /* Freeing less than this fraction of the stored bytes, or of one full disk,
  * does not help. */
-#define HELPFUL_DIVISOR 50u
+constexpr unsigned HELPFUL_DIVISOR = 50;
 
 static const struct line {
     const char *key; /* in JSON */

@@ -11,8 +11,8 @@
 #include "common/sorted.h"
 #include "ctl/status/status_disks.h"
 
-#define STATS_TIMEOUT_MS 3000
-#define ELECTION_MS      3000
+constexpr int STATS_TIMEOUT_MS = 3000;
+constexpr int ELECTION_MS = 3000;
 
 /* ------------------------------------------------------------------ outlook */
 

@@ -13,9 +13,9 @@
 #include "ctl/status/status.h"
 #include "ctl/status/status_classes.h"
 
-#define STATS_TIMEOUT_MS 2000
-#define ACCOUNTS_MS      10000
-#define ELECTION_MS      3000
+constexpr int STATS_TIMEOUT_MS = 2000;
+constexpr int ACCOUNTS_MS = 10000;
+constexpr int ELECTION_MS = 3000;
 
 /* The data that only backups need. */
 struct kept {

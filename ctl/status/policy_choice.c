@@ -9,13 +9,13 @@
 
 #include "common/object/policy.h"
 
-#define USUAL_NINES 11u
+constexpr unsigned USUAL_NINES = 11;
 
 /* Disks of one nominal size differ a little. That must not decide. */
-#define CAPACITY_NOISE 1.005
+constexpr double CAPACITY_NOISE = 1.005;
 
 /* The most hosts, or disks for each host, that are proposed. */
-#define ADDED_MAX 32u
+constexpr unsigned ADDED_MAX = 32;
 
 struct goal {
     uint32_t nines;

@@ -9,7 +9,7 @@
 #include "common/object/policy.h"
 
 /* A choice has more replicas only if its nines need them. */
-#define POLICY_CHOICE_REPLICAS 5u
+constexpr unsigned POLICY_CHOICE_REPLICAS = 5;
 
 /* ec:4+2 if there are enough nodes, and otherwise up to three copies. */
 uint32_t policy_choice_default(uint32_t n_nodes);

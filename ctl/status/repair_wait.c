@@ -13,10 +13,10 @@
 #include "ctl/status/status.h"
 
 /* A conversion that has not advanced for this long is not waited for. */
-#define CONVERSION_MS 15000
+constexpr int CONVERSION_MS = 15000;
 
-#define STATS_TIMEOUT_MS 3000
-#define POLL_NS          500000000
+constexpr int STATS_TIMEOUT_MS = 3000;
+constexpr int POLL_NS = 500000000;
 
 /* A repair pass that was requested from a leader. */
 struct pass_request {

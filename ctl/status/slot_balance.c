@@ -9,7 +9,7 @@
 #include "common/sorted.h"
 
 /* The least weight of a slot, in inodes. */
-#define EMPTY_WEIGHT 64u
+constexpr unsigned EMPTY_WEIGHT = 64;
 
 struct slot {
     unsigned index;

@@ -5,7 +5,7 @@
 #include "common/terminal/path_print.h"
 #include "common/text/size_text.h"
 
-#define TIMEOUT_MS 2000
+constexpr int TIMEOUT_MS = 2000;
 
 DEFINE_ORDER(fullest_first,
              Gabion__Quota *,

@@ -5,7 +5,7 @@
 #include "ctl/status/status_clocks.h"
 #include "ctl/status/status_links.h"
 
-#define RETRY_MS 100 /* between queries during an election */
+constexpr int RETRY_MS = 100; /* between queries during an election */
 
 int status_collect(struct rpc_client *rpc,
                    struct cluster_map *map,

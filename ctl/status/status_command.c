@@ -16,8 +16,8 @@
 #include "ctl/status/status_journals.h"
 #include "ctl/status/top.h"
 
-#define STATS_TIMEOUT_MS 3000
-#define ELECTION_MS      3000
+constexpr int STATS_TIMEOUT_MS = 3000;
+constexpr int ELECTION_MS = 3000;
 
 /* clang-format off */
 static const char status_help[] =

@@ -7,8 +7,8 @@
 #include "ctl/status/status_nodes.h"
 
 /* How many findings of one condition a list has, unless it is complete. */
-#define FINDINGS_MAX       50u
-#define BRIEF_FINDINGS_MAX 5u /* in a large cluster */
+constexpr unsigned FINDINGS_MAX = 50;
+constexpr unsigned BRIEF_FINDINGS_MAX = 5; /* in a large cluster */
 
 static struct errmsg name_owner(const Gabion__Quota *quota)
 {

@@ -12,7 +12,7 @@
 #define INDENT "  "
 
 /* With this many nines, only the policy of a new cluster gets a suggestion. */
-#define AMPLE_NINES 11
+constexpr int AMPLE_NINES = 11;
 
 static const char *name_of(uint32_t policy, struct arena *arena)
 {

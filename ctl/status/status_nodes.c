@@ -13,7 +13,7 @@
 #include "ctl/status/status_disks.h"
 
 /* The most nodes, hosts or zones that are listed in full. */
-#define ROWS_MAX 48u
+constexpr unsigned ROWS_MAX = 48;
 
 bool status_nodes_are_many(const struct cluster_map *map)
 {

@@ -4,7 +4,7 @@
 #include "ctl/status/status.h"
 
 /* The most rows of a table of problems in a large cluster. */
-#define STATUS_PROBLEMS_MAX 16u
+constexpr unsigned STATUS_PROBLEMS_MAX = 16;
 
 /* Whether the cluster has too many nodes to show each. */
 bool status_nodes_are_many(const struct cluster_map *map);

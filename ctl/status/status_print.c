@@ -21,7 +21,7 @@
 #include "ctl/util/backup_figures.h"
 
 /* Followers are always a few log entries behind. More than this is reported. */
-#define LAG_MAX 1000u
+constexpr unsigned LAG_MAX = 1000;
 
 static const char *const health_names[] = { [HEALTH_GOOD] = "healthy",
                                             [HEALTH_UNKNOWN] = "unknown",

@@ -12,13 +12,13 @@
 #include "common/text/size_text.h"
 #include "ctl/status/activity.h"
 
-#define PERIOD_MS  1000
-#define TIMEOUT_MS 3000
+constexpr int PERIOD_MS = 1000;
+constexpr int TIMEOUT_MS = 3000;
 
-#define CLIENTS_MAX 5u
+constexpr unsigned CLIENTS_MAX = 5;
 
 /* In the ranking of clients, an operation counts as this many bytes. */
-#define OP_BYTES 16384
+constexpr int OP_BYTES = 16384;
 
 /* Move the cursor to the top left corner and clear the screen. */
 #define CLEAR "\033[H\033[J"

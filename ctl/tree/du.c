@@ -16,7 +16,7 @@
 
 #include "client/bulk/light_client.h"
 
-#define DEPTH_MAX 64u
+constexpr unsigned DEPTH_MAX = 64;
 
 /* clang-format off */
 static const char help[] =

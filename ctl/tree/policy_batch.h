@@ -4,7 +4,7 @@
 
 #include "client/bulk/light_client.h"
 
-#define POLICY_BATCH_MAX 2048u
+constexpr unsigned POLICY_BATCH_MAX = 2048;
 
 /* Zero it, and set the first three members, which are borrowed. */
 struct policy_batch {

@@ -10,9 +10,9 @@
 #include "ctl/tree/snapshot.h"
 #include "proto/stubs.pb-c.h"
 
-#define CALL_MS   1000
-#define LEADER_MS 4000
-#define SIZES_MS  120000
+constexpr int CALL_MS = 1000;
+constexpr int LEADER_MS = 4000;
+constexpr int SIZES_MS = 120000;
 
 #define COLUMNS "%-23s  %10s  "
 

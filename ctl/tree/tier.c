@@ -22,14 +22,14 @@
 #include "ctl/tree/policy_batch.h"
 #include "proto/stubs.pb-c.h"
 
-#define PAGE_EXTENTS    4096u
-#define POLL_MS         1000
-#define STALLED_MS      300000
-#define NODES_SHOWN_MAX 12u
+constexpr unsigned PAGE_EXTENTS = 4096;
+constexpr int POLL_MS = 1000;
+constexpr int STALLED_MS = 300000;
+constexpr unsigned NODES_SHOWN_MAX = 12;
 
-#define HOT  GABION__TIER__TIER_HOT
-#define COLD GABION__TIER__TIER_COLD
-#define NONE GABION__TIER__TIER_NONE
+constexpr int HOT = GABION__TIER__TIER_HOT;
+constexpr int COLD = GABION__TIER__TIER_COLD;
+constexpr int NONE = GABION__TIER__TIER_NONE;
 
 static const char
     *const tier_names[] = { [NONE] = "none", [HOT] = "hot", [COLD] = "cold" };

@@ -6,10 +6,10 @@
 #include "cluster/calls/cluster_client.h"
 #include "common/clock.h"
 
-#define POLL_NS 200000000
+constexpr int POLL_NS = 200000000;
 
 /* The version of the map that cluster.conf gives. */
-#define UNFORMED_VERSION 1u
+constexpr unsigned UNFORMED_VERSION = 1;
 
 static bool is_awaited(const struct cluster_map *map,
                        uint32_t first,

@@ -17,17 +17,17 @@
 
 #include "client/bulk/light_client.h"
 
-#define STEP_MS 200 /* until a signal or a closed pipe is noticed */
+constexpr int STEP_MS = 200; /* until a signal or a closed pipe is noticed */
 
 /* Between two updates of the cursor file, with and without new lines. */
-#define SAVE_MS      1000
-#define IDLE_SAVE_MS 10000
+constexpr int SAVE_MS = 1000;
+constexpr int IDLE_SAVE_MS = 10000;
 
 /* Between two checks whether a conversion has replaced the directory. */
-#define CONVERSION_MS 250
+constexpr int CONVERSION_MS = 250;
 
 /* How long --once waits for shards that the feed calls unreachable. */
-#define FAILOVER_MS 10000
+constexpr int FAILOVER_MS = 10000;
 
 struct watch {
     const struct tree_call *call;        /* borrowed */

@@ -8,8 +8,8 @@
 #include "ctl/watch/watch.h"
 #include "ctl/watch/watch_output.h"
 
-#define KEEP_S_MIN     60u
-#define KEEP_S_DEFAULT (2u * 86400) /* enough for a daily job */
+constexpr unsigned KEEP_S_MIN = 60;
+constexpr unsigned KEEP_S_DEFAULT = 2u * 86400; /* enough for a daily job */
 
 /* clang-format off */
 static const char help[] =

@@ -14,7 +14,7 @@
 #include "common/fd_io.h"
 
 /* More than the positions of the most shards need. */
-#define FILE_SIZE_MAX (256u << 10)
+constexpr unsigned FILE_SIZE_MAX = 256u << 10;
 
 static int fail(const struct watch_cursor *cursor,
                 const char *verb,

@@ -17,22 +17,25 @@
 #include "fusefs/echo/echo_rescan.h"
 #include "fusefs/ops/echo_gate.h"
 
-#define KEEP_S 60 /* feed_config.keep_s */
+constexpr int KEEP_S = 60; /* feed_config.keep_s */
 
 /* The longest wait for the feed, while the mount is in use and otherwise. */
-#define BUSY_MS 50
-#define IDLE_MS 200
+constexpr int BUSY_MS = 50;
+constexpr int IDLE_MS = 200;
 
 /* The copy of the mount is kept for this long after its last use. */
-#define LINGER_MS 500
+constexpr int LINGER_MS = 500;
 
 /* Between the commit of a change and its arrival from a feed that keeps up. */
-#define FEED_DELAY_MS INT64_C(2000)
+constexpr int64_t FEED_DELAY_MS = 2000;
 
-#define YIELD_MS 500   /* see echo_yield() */
-#define STOP_MS  2000  /* for a call to return, and for the process to end */
-#define QUERY_MS 5000  /* for the queries of one change */
-#define WARN_MS  60000 /* between warnings */
+constexpr int YIELD_MS = 500; /* see echo_yield() */
+
+/* For a call to return, and for the process to end. */
+constexpr int STOP_MS = 2000;
+
+constexpr int QUERY_MS = 5000; /* for the queries of one change */
+constexpr int WARN_MS = 60000; /* between warnings */
 
 struct echo {
     struct ops_context *ops REBUILT; /* borrowed */

@@ -10,10 +10,10 @@
 
 /* The longest wait once a change also concerns a directory outside of the new
  * tree. */
-#define OUTSIDE_MS 300
+constexpr int OUTSIDE_MS = 300;
 
-#define N_MARKS 4u
-#define N_TEXTS 4u
+constexpr unsigned N_MARKS = 4;
+constexpr unsigned N_TEXTS = 4;
 
 /* Only the last change that concerns an inode has it in the table. */
 struct mark {

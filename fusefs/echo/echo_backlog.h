@@ -6,7 +6,7 @@
 #include "common/hash_table.h"
 #include "fusefs/echo/echo_change.h"
 
-#define ECHO_BACKLOG_MAX 65536u
+constexpr unsigned ECHO_BACKLOG_MAX = 65536;
 
 /* A zeroed struct is empty. */
 struct echo_backlog {

@@ -22,7 +22,7 @@
 #include "fusefs/ops/companion.h"
 #include "fusefs/ops/echo_reply.h"
 
-#define CLONE_STACK_SIZE 65536
+constexpr int CLONE_STACK_SIZE = 65536;
 
 struct caller {
     int fds[ECHO_SLOTS]; /* owned, with O_PATH; -1: none */

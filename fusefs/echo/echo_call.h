@@ -9,7 +9,7 @@
 #define ECHO_NAME "gabion-inotify"
 
 /* A *slot* is a directory that the process has open. Slot 0 is the root. */
-#define ECHO_SLOTS 32
+constexpr int ECHO_SLOTS = 32;
 
 /* Events, in the order in which one change raises them. */
 enum {

@@ -11,23 +11,23 @@
 #include "common/thread/backoff.h"
 #include "fusefs/ops/echo_gate.h"
 
-#define CLOSE_MS 10 /* that programs get to close a new file */
+constexpr int CLOSE_MS = 10; /* that programs get to close a new file */
 
 /* Pauses take a tenth of the time at most, after a first 200 ms. */
-#define PAUSE_SHARE     10
-#define PAUSE_CREDIT_MS 2000
+constexpr int PAUSE_SHARE = 10;
+constexpr int PAUSE_CREDIT_MS = 2000;
 
 /* The pauses between attempts double, and outlast the kernel's cached names. */
-#define ATTEMPTS 9u
+constexpr unsigned ATTEMPTS = 9;
 
 /* Between the checks of a postponed arrival. */
-#define POSTPONE_MS_MIN 20
-#define POSTPONE_MS_MAX 500
+constexpr int POSTPONE_MS_MIN = 20;
+constexpr int POSTPONE_MS_MAX = 500;
 
 /* A postponed arrival is late after each of its first periods. They are also
  * the shortest time between two shrinks of the kernel's cache. */
-#define LATE_MS      2000
-#define LATE_PERIODS 3u
+constexpr int LATE_MS = 2000;
+constexpr unsigned LATE_PERIODS = 3;
 
 /* One name of a call. */
 struct site {

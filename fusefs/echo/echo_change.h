@@ -7,7 +7,7 @@
 
 #include "client/api/feed.h"
 
-#define ECHO_POSTPONED_MAX 256u
+constexpr unsigned ECHO_POSTPONED_MAX = 256;
 
 /* The texts are borrowed, and the paths may be NULL. */
 struct echo_change {

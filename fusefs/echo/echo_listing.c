@@ -9,20 +9,20 @@
 #include "fusefs/ops/inflight.h"
 
 /* The time that watchers get to add a watch to a new directory. */
-#define NEW_DIRECTORY_MS 40
+constexpr int NEW_DIRECTORY_MS = 40;
 
 /* A listing counts as ended if its thread makes no call for this long, with the
  * directory open and closed; and at the latest this long after the close. */
-#define OPEN_IDLE_MS   200
-#define CLOSED_IDLE_MS 3
-#define CLOSED_MS      250
+constexpr int OPEN_IDLE_MS = 200;
+constexpr int CLOSED_IDLE_MS = 3;
+constexpr int CLOSED_MS = 250;
 
 /* The longest wait for a watcher's lookup of a new directory. */
-#define LOOKUP_MS 1000
+constexpr int LOOKUP_MS = 1000;
 
 /* The longest time between the listings of a watcher that is behind, unless it
  * is waiting for the mount. */
-#define QUEUED_MS 500
+constexpr int QUEUED_MS = 500;
 
 int echo_listings_init(struct echo_listings *listings,
                        const struct ops_context *ops)

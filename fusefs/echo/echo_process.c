@@ -13,7 +13,7 @@
 #include "common/thread/process.h"
 #include "fusefs/ops/companion.h"
 
-#define POLL_MS 50
+constexpr int POLL_MS = 50;
 
 int echo_process_start(struct echo_process *process)
 {

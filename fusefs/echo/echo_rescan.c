@@ -12,9 +12,9 @@
 #include "common/clock.h"
 
 /* After a scan, and after a step that could not reach the cluster. */
-#define PAUSE_MS 1000
+constexpr int PAUSE_MS = 1000;
 
-#define PAGE_ENTRIES 64u
+constexpr unsigned PAGE_ENTRIES = 64;
 
 struct page {
     char names[PAGE_ENTRIES][NAME_MAX + 1];

@@ -4,7 +4,7 @@
 
 #include "fusefs/echo/echo_change.h"
 
-#define ECHO_RESCAN_MAX 64u
+constexpr unsigned ECHO_RESCAN_MAX = 64;
 
 /* The directories to scan. */
 struct echo_scope {

@@ -13,10 +13,10 @@
 #include "fusefs/system/subtree.h"
 
 /* Names of different ages can form a cycle. */
-#define DEPTH_MAX 4096u
+constexpr unsigned DEPTH_MAX = 4096;
 
-#define SEARCHES_MAX \
-    3u /* for the present path of a directory that keeps moving */
+/* For the present path of a directory that keeps moving. */
+constexpr unsigned SEARCHES_MAX = 3;
 
 static const struct echo_script no_names = { .is_visit = false };
 

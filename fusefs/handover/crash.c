@@ -19,9 +19,9 @@
 /* A request or a record may be the cause of the crash. After so many faults in
  * a row, the requests fail instead of being repeated; the records are given up.
  * A process that has lived for FAULT_SERIES_MS begins a new series. */
-#define FAULTS_TO_FAIL_REQUESTS 2u
-#define FAULTS_TO_GIVE_UP       5u
-#define FAULT_SERIES_MS         60000
+constexpr unsigned FAULTS_TO_FAIL_REQUESTS = 2;
+constexpr unsigned FAULTS_TO_GIVE_UP = 5;
+constexpr int FAULT_SERIES_MS = 60000;
 
 /* ------------------------------------------------------------------- faults */
 

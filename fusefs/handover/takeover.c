@@ -18,7 +18,7 @@
 #include "fusefs/system/fuseblk.h"
 
 /* How long the whole mount waits for the recovered changes to be committed. */
-#define SEND_MS 3000
+constexpr int SEND_MS = 3000;
 
 static bool has_changes(const Gabion__SavedMount *saved)
 {

@@ -31,16 +31,16 @@
 
 /* A request in progress may need one that the pause holds back. So a pause that
  * does not become quiet ends, and the next one lasts twice as long. */
-#define QUIET_MS_MIN 100
-#define QUIET_MS_MAX 1600
-#define SERVE_MS     20
+constexpr int QUIET_MS_MIN = 100;
+constexpr int QUIET_MS_MAX = 1600;
+constexpr int SERVE_MS = 20;
 
 /* The limit of each later step of the pause, and the inodes that extend it by a
  * millisecond. */
-#define STEP_MS       5000
-#define INODES_PER_MS 100
+constexpr int STEP_MS = 5000;
+constexpr int INODES_PER_MS = 100;
 
-#define POLL_MS 100
+constexpr int POLL_MS = 100;
 
 struct upgrade {
     struct mount *mount;    /* borrowed */

@@ -17,8 +17,8 @@
 /* A worker serves one request and may wait for the cluster. There must always
  * be one more to read INTERRUPT and other programs' requests, so the maximum is
  * the highest that libfuse accepts. Each has a buffer of 1 MiB. */
-#define WORKERS_MAX      100000u
-#define WORKERS_IDLE_MAX 64u
+constexpr unsigned WORKERS_MAX = 100000;
+constexpr unsigned WORKERS_IDLE_MAX = 64;
 
 /* ------------------------------------------------------------------ metrics */
 

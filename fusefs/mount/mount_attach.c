@@ -27,7 +27,7 @@
 #include "client/api/fs_outage.h"
 
 /* The mount does not wait longer for the attributes of its root. */
-#define LEARN_MS 1000
+constexpr int LEARN_MS = 1000;
 
 /* The last error message from libfuse while mounting, for the user. */
 static struct errmsg complaint TRANSIENT;

@@ -24,20 +24,20 @@
 #include "fusefs/system/path_walk.h"
 
 /* See struct inflight_config. The second is longer than a leader election. */
-#define KILLED_CALLER_MS  1000
-#define UNKNOWN_CALLER_MS 10000
+constexpr int KILLED_CALLER_MS = 1000;
+constexpr int UNKNOWN_CALLER_MS = 10000;
 
 /* INIT is read with a buffer of this size. If another client has replied to it,
  * the kernel requires room for a whole WRITE, so the read fails with EINVAL and
  * takes no request. */
-#define INIT_BUFFER_SIZE 16384u
+constexpr unsigned INIT_BUFFER_SIZE = 16384;
 
-#define READAHEAD_KIB 1024u
+constexpr unsigned READAHEAD_KIB = 1024;
 
 /* Requests in progress may take this fraction of the memory (docs/sizing.md).
  */
-#define REQUESTS_PART     16u
-#define REQUESTS_SIZE_MIN (8u << 20)
+constexpr unsigned REQUESTS_PART = 16;
+constexpr unsigned REQUESTS_SIZE_MIN = 8u << 20;
 
 #define SPILL_DIRECTORY "/var/tmp"
 

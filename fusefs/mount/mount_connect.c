@@ -14,14 +14,14 @@
 #include "client/api/fs_outage.h"
 
 /* The pause between two attempts. */
-#define RETRY_PAUSE_MS 1000
+constexpr int RETRY_PAUSE_MS = 1000;
 
 /* cache_size is at most this fraction of a memory limit. The other caches may
  * take as much again, and so may the ledger (docs/sizing.md). */
-#define LIMIT_PART 6u
+constexpr unsigned LIMIT_PART = 6;
 
 /* Beside timeout=, an attempt has this long to find a node. */
-#define SEARCH_MS 11000
+constexpr int SEARCH_MS = 11000;
 
 static bool is_interrupted(void)
 {

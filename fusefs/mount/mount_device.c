@@ -10,7 +10,7 @@
 
 #include "client/api/mount_overlap.h"
 
-#define PREDECESSORS_MAX 8u
+constexpr unsigned PREDECESSORS_MAX = 8;
 
 static bool find_number(const struct mountpoint_line *line,
                         unsigned *ret_number)

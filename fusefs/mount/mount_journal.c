@@ -19,8 +19,8 @@
 
 /* The pause between two searches doubles from the first to the second. The
  * processes of a mount that was just killed still have their locks. */
-#define SEARCH_MS_MIN 2000
-#define SEARCH_MS_MAX 300000
+constexpr int SEARCH_MS_MIN = 2000;
+constexpr int SEARCH_MS_MAX = 300000;
 
 /* -------------------------------------------------------------- its journal */
 

@@ -28,17 +28,17 @@
 #include "client/api/fs_outage.h"
 #include "client/api/mount_overlap.h"
 
-#define CONNECTED_MS 2000 /* the periods of the checks */
-#define WAITING_MS   1000
+constexpr int CONNECTED_MS = 2000; /* the periods of the checks */
+constexpr int WAITING_MS = 1000;
 
 /* The state is logged again, or other messages would displace it. */
-#define REPEAT_MS 60000
+constexpr int REPEAT_MS = 60000;
 
 /* A request that is this old counts as waiting for the cluster. */
-#define STALLED_MS 2000
+constexpr int STALLED_MS = 2000;
 
 /* The allowance, unless timeout= is less. systemd gives a unit 90 s to stop. */
-#define SHUTDOWN_MS 30000
+constexpr int SHUTDOWN_MS = 30000;
 
 /* `client` is NULL if it has not taken over the changes of a crashed one. With
  * this exit code, the parent starts no successor. */

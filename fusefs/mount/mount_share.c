@@ -23,9 +23,9 @@
 #include "client/api/options_request.h"
 
 /* The other client may be unmounted or handed over after its reply. */
-#define ATTEMPTS_MAX 3u
+constexpr unsigned ATTEMPTS_MAX = 3;
 
-#define GREETING_MS 3000
+constexpr int GREETING_MS = 3000;
 
 void mount_share_init(struct mount *mount)
 {

@@ -19,7 +19,7 @@
 #include "client/api/fs_journal.h"
 
 /* Interval at which the main thread is signaled to leave its loop. */
-#define WAKE_MS 50
+constexpr int WAKE_MS = 50;
 
 /* Once the filesystem is gone, another may have its numbers. */
 static int locate(const struct mount *mount, struct mountpoint_line *line)

@@ -27,8 +27,8 @@
 /* How long a reply may take. The first exceeds the pause of a mount whose
  * client has crashed, and is for replies on which the safety of files depends.
  */
-#define PATIENT_MS 10000
-#define BRIEF_MS   3000
+constexpr int PATIENT_MS = 10000;
+constexpr int BRIEF_MS = 3000;
 
 struct survey {
     struct mount *mount; /* borrowed */

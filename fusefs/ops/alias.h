@@ -10,11 +10,11 @@
 #include "client/ledger/ledger.h"
 
 /* Inode numbers have 63 bits. */
-#define ALIAS_BIT (UINT64_C(1) << 63)
+constexpr uint64_t ALIAS_BIT = UINT64_C(1) << 63;
 
 /* No new alias has this highest byte, which is left to the sync gate. */
-#define ALIAS_RESERVED      (UINT64_C(0xfe) << 56)
-#define ALIAS_RESERVED_MASK (UINT64_C(0xff) << 56)
+constexpr uint64_t ALIAS_RESERVED = UINT64_C(0xfe) << 56;
+constexpr uint64_t ALIAS_RESERVED_MASK = UINT64_C(0xff) << 56;
 
 static inline bool alias_is(uint64_t node)
 {

@@ -16,37 +16,37 @@
 #define SIGNAL_BIT(number) (UINT64_C(1) << ((number)-1))
 
 /* Signals whose default action does not end the process; see signal(7). */
-#define HARMLESS                                                        \
-    (SIGNAL_BIT(SIGCHLD) | SIGNAL_BIT(SIGCONT) | SIGNAL_BIT(SIGURG) |   \
-     SIGNAL_BIT(SIGWINCH) | SIGNAL_BIT(SIGSTOP) | SIGNAL_BIT(SIGTSTP) | \
-     SIGNAL_BIT(SIGTTIN) | SIGNAL_BIT(SIGTTOU))
+constexpr uint64_t HARMLESS = SIGNAL_BIT(SIGCHLD) | SIGNAL_BIT(SIGCONT) |
+                              SIGNAL_BIT(SIGURG) | SIGNAL_BIT(SIGWINCH) |
+                              SIGNAL_BIT(SIGSTOP) | SIGNAL_BIT(SIGTSTP) |
+                              SIGNAL_BIT(SIGTTIN) | SIGNAL_BIT(SIGTTOU);
 
 /* The kernel's PF_IO_WORKER, PF_FORKNOEXEC and PF_SIGNALED, in the flags of
  * /proc/TID/stat. */
-#define FLAG_IO_WORKER 0x10u
-#define FLAG_FORKED    0x40u
-#define FLAG_SIGNALED  0x400u
+constexpr unsigned FLAG_IO_WORKER = 0x10;
+constexpr unsigned FLAG_FORKED = 0x40;
+constexpr unsigned FLAG_SIGNALED = 0x400;
 
 /* Fields of /proc/TID/stat between the command name and these. */
-#define FIELDS_BEFORE_PARENT 1
-#define FIELDS_BEFORE_FLAGS  6
+constexpr int FIELDS_BEFORE_PARENT = 1;
+constexpr int FIELDS_BEFORE_FLAGS = 6;
 
 /* /proc/TID/syscall has the call's number, its arguments and the stack pointer,
  * but only once the thread has gone to sleep. */
-#define CALL_ARGUMENTS 6
-#define SLEEP_POLL_NS  200000
-#define SLEEP_POLLS    4000
+constexpr int CALL_ARGUMENTS = 6;
+constexpr int SLEEP_POLL_NS = 200000;
+constexpr int SLEEP_POLLS = 4000;
 
 /* Calls that older headers lack. All architectures use these numbers. */
-#define CALL_FCHMODAT2     452
-#define CALL_SETXATTRAT    463
-#define CALL_REMOVEXATTRAT 466
+constexpr int CALL_FCHMODAT2 = 452;
+constexpr int CALL_SETXATTRAT = 463;
+constexpr int CALL_REMOVEXATTRAT = 466;
 
 /* RWF_APPEND, and RWF_NOAPPEND of Linux 6.9, in this argument of pwritev2(2).
  */
-#define WRITE_FLAGS_INDEX 5
-#define WRITE_APPENDS     0x10u
-#define WRITE_OVERWRITES  0x20u
+constexpr int WRITE_FLAGS_INDEX = 5;
+constexpr unsigned WRITE_APPENDS = 0x10;
+constexpr unsigned WRITE_OVERWRITES = 0x20;
 
 /* The columns of the lines "Uid:" and "Gid:". */
 enum {

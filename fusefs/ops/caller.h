@@ -78,7 +78,7 @@ bool caller_uses_entry(uint32_t tid);
  * false if it is not known. */
 bool caller_directory(uint32_t tid, char ret_path[PATH_MAX]);
 
-#define CALLER_PROGRAM_SIZE 17
+constexpr int CALLER_PROGRAM_SIZE = 17;
 
 /* The name of the thread's program; empty if the thread is not visible. */
 void caller_program(uint32_t tid, char ret_name[CALLER_PROGRAM_SIZE]);

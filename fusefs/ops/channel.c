@@ -23,24 +23,24 @@
 #include "fusefs/ops/writebacks.h"
 
 /* FUSE_HAS_EXPIRE_ONLY of Linux 6.5, as a bit of `flags2`. */
-#define EXPIRES_ENTRIES (1u << 3)
+constexpr unsigned EXPIRES_ENTRIES = 1u << 3;
 
 /* FUSE_DIRECT_IO_ALLOW_MMAP of Linux 6.6, as a bit of `flags2`. */
-#define MAPS_DIRECT (1u << 4)
+constexpr unsigned MAPS_DIRECT = 1u << 4;
 
 /* FUSE_ALLOW_IDMAP of Linux 6.12, as a bit of `flags2`. */
-#define ALLOWS_IDMAP (1u << 8)
+constexpr unsigned ALLOWS_IDMAP = 1u << 8;
 
-#define NOTIFY_RESEND 7 /* FUSE_NOTIFY_RESEND of Linux 6.9 */
+constexpr int NOTIFY_RESEND = 7; /* FUSE_NOTIFY_RESEND of Linux 6.9 */
 
 /* FUSE_TMPFILE of Linux 6.1, which has the arguments and reply of CREATE. */
-#define OPCODE_TMPFILE 51
+constexpr int OPCODE_TMPFILE = 51;
 
 /* An INTERRUPT has the number of its request with this bit. */
-#define INTERRUPT_BIT 1u
+constexpr unsigned INTERRUPT_BIT = 1;
 
 /* FUSE_NOTIFY_PRUNE of Linux 6.18. The node ids follow it. */
-#define NOTIFY_PRUNE 9
+constexpr int NOTIFY_PRUNE = 9;
 struct prune_message {
     struct fuse_out_header header;
     uint32_t count;
@@ -51,7 +51,7 @@ struct prune_message {
 /* The kernel wakes a reader for each inode that it prunes, which adds half
  * to the cost. So a thread that reads a FORGET meanwhile pauses, and the
  * following ones arrive in a batch. */
-#define FORGET_PAUSE_NS 1000000
+constexpr int FORGET_PAUSE_NS = 1000000;
 static atomic_uint n_pruning TRANSIENT;
 
 /* A libfuse thread serves each request before it reads the next. */

@@ -18,10 +18,10 @@
 #include "client/api/client_load.h"
 
 /* FUSE_HAS_SYNCFS of protocol 7.47 (bit 44), as a bit of `flags2`. */
-#define CHANNEL_HAS_SYNCFS (1u << 12)
+constexpr unsigned CHANNEL_HAS_SYNCFS = 1u << 12;
 
 /* The opcode FUSE_STATX of Linux 6.6. */
-#define CHANNEL_STATX 52
+constexpr int CHANNEL_STATX = 52;
 
 struct fuse_in_header;
 struct inflight;

@@ -18,7 +18,7 @@ MUST_CHECK int companion_spawn(const char *name,
 /* In that process: take the name, and block all signals. */
 void companion_begin(const char *name);
 
-#define COMPANION_FDS_MAX 8u
+constexpr unsigned COMPANION_FDS_MAX = 8;
 
 /* A message on a Unix socket of packets. */
 struct companion_message {

@@ -16,25 +16,25 @@
 #include "client/api/fs_outage.h"
 
 /* An older change has been echoed, or the echo is too late to wait for. */
-#define RECENT_NS (10 * INT64_C(1000000000))
+constexpr int64_t RECENT_NS = 10 * INT64_C(1000000000);
 
 /* A wait ends if the feed brings nothing for so long: not every change of a
  * ctime has a record. */
-#define IDLE_MS 300
+constexpr int IDLE_MS = 300;
 
 /* After a wait of this length the echo is far behind, so the gate then stays
  * open for a while. */
-#define WAIT_MS 1000
-#define OPEN_MS 4000
+constexpr int WAIT_MS = 1000;
+constexpr int OPEN_MS = 4000;
 
 /* A call that changes nothing can only delay events. Such calls wait for a
  * tenth of the time at most, after a first 500 ms. */
-#define READER_SHARE     10
-#define READER_CREDIT_MS 5000
+constexpr int READER_SHARE = 10;
+constexpr int READER_CREDIT_MS = 5000;
 
 /* Directories and names share the entries of these tables, by their hashes. */
-#define DIRECTORIES_MAX 16384u
-#define NAMES_MAX       32768u
+constexpr unsigned DIRECTORIES_MAX = 16384;
+constexpr unsigned NAMES_MAX = 32768;
 
 static struct {
     struct client *_Atomic client

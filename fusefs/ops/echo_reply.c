@@ -21,25 +21,25 @@
 #include "fusefs/ops/inflight.h"
 
 /* The kernel sends RELEASE without a pid, perhaps to the next process. */
-#define HANDLE UINT64_MAX
+constexpr uint64_t HANDLE = UINT64_MAX;
 
-#define OPEN_NOFLUSH (1u << 5) /* FOPEN_NOFLUSH of Linux 5.16 */
+constexpr unsigned OPEN_NOFLUSH = 1u << 5; /* FOPEN_NOFLUSH of Linux 5.16 */
 
-#define EXPIRE_ONLY 1u /* FUSE_EXPIRE_ONLY of Linux 6.2 */
+constexpr unsigned EXPIRE_ONLY = 1; /* FUSE_EXPIRE_ONLY of Linux 6.2 */
 
 /* The number of the NOTIFY_REPLY after a probe. No request reaches it. */
-#define PROBE_UNIQUE (UINT64_C(1) << 62)
+constexpr uint64_t PROBE_UNIQUE = UINT64_C(1) << 62;
 
-#define PHANTOM_VALID_S 86400
+constexpr int PHANTOM_VALID_S = 86400;
 
 /* The longest wait of a program for a call on its file, and the time that it
  * gets to start before the next one. */
-#define ADMIT_MS 200
-#define START_MS 10
+constexpr int ADMIT_MS = 200;
+constexpr int START_MS = 10;
 
-#define PROGRAMS_MAX 64u
+constexpr unsigned PROGRAMS_MAX = 64;
 
-#define HELD_UP_MS 10
+constexpr int HELD_UP_MS = 10;
 
 /* Results beside 0, which is an empty reply, and a negative errno. */
 enum {

@@ -9,23 +9,25 @@
 
 /* The node ids of the *phantoms*, which exist only in the kernel. They look
  * like aliases that have ended, so a FORGET of one has no effect. */
-#define ECHO_FILE      UINT64_MAX
-#define ECHO_DIRECTORY (UINT64_MAX - 1)
-#define ECHO_HIDDEN    (UINT64_MAX - 2) /* a directory that no program watches */
+constexpr uint64_t ECHO_FILE = UINT64_MAX;
+constexpr uint64_t ECHO_DIRECTORY = UINT64_MAX - 1;
+
+/* A directory that no program watches. */
+constexpr uint64_t ECHO_HIDDEN = UINT64_MAX - 2;
 
 /* The kernel checks no permissions for an xattr with this prefix. */
 #define ECHO_XATTR "system.gabion.echo"
 
 /* The reply to an unexpected request. After any other error of a lookup, the
  * kernel drops its entry and detaches the mounts below that. */
-#define ECHO_REFUSED ENOMEM
+constexpr int ECHO_REFUSED = ENOMEM;
 
 /* The size of the tables of new directories, in which a later one may replace
  * any other. It is a prime, so that numbers of one range do not collide. */
-#define ECHO_NEW_MAX 65521u
+constexpr unsigned ECHO_NEW_MAX = 65521;
 
 /* The longest time that a watcher gets for one new directory. */
-#define ECHO_NEW_MS 10000
+constexpr int ECHO_NEW_MS = 10000;
 
 /* The attributes that a lookup returns for a directory. */
 enum echo_attributes {

@@ -9,7 +9,7 @@
 #include "common/hash_table.h"
 #include "common/thread/lock_guard.h"
 
-#define NUMBERS_PER_MS 100000u /* more than any process uses */
+constexpr unsigned NUMBERS_PER_MS = 100000; /* more than any process uses */
 
 struct entry {
     struct hash_link link;

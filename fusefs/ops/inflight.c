@@ -15,12 +15,12 @@
 #include "client/ledger/handover_marks.h"
 
 /* How often the watchdog checks callers, while there are requests. */
-#define TICK_MS 100
+constexpr int TICK_MS = 100;
 
-#define STALL_MS 1000
+constexpr int STALL_MS = 1000;
 
 /* Even a caller that must not wait gives the shards that are up this long. */
-#define BRIEF_MS 250
+constexpr int BRIEF_MS = 250;
 
 struct entry {
     struct entry *older TRANSIENT; /* owned */

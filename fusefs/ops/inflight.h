@@ -50,7 +50,7 @@ struct inflight_config {
     void *context; /* borrowed, for the last three */
 };
 
-#define INFLIGHT_LOCK_WAIT_SIZE 88u
+constexpr unsigned INFLIGHT_LOCK_WAIT_SIZE = 88;
 
 /* What the table needs of a request's header and arguments. */
 struct inflight_request {

@@ -20,7 +20,7 @@
 
 /* A search that finds no inner mount at all stands for this many times its own
  * processor time, which bounds the cost on a machine with many processes. */
-#define REST_FACTOR 10
+constexpr int REST_FACTOR = 10;
 static _Atomic int64_t rest_until_ns HINT;
 
 struct search {

@@ -20,37 +20,37 @@
 #include "client/api/call_step.h"
 
 /* A signal that comes just before read(2) has no effect, so it is repeated. */
-#define SIGNAL_PAUSE_NS 1000000
+constexpr int SIGNAL_PAUSE_NS = 1000000;
 
 /* The pause while other threads read, and how many of them pass before a
  * missing request counts as one that the kernel has withdrawn. */
-#define NAP_NS   50000
-#define GAP_NAPS 40
+constexpr int NAP_NS = 50000;
+constexpr int GAP_NAPS = 40;
 
-#define MISSING_MAX 64u
+constexpr unsigned MISSING_MAX = 64;
 
 /* The kernel numbers its requests in the order of its queue, in these steps.
  * An INTERRUPT has an odd number, and a request that it sends again this bit.
  */
-#define UNIQUE_STEP 2
-#define RESENT_BIT  (UINT64_C(1) << 63)
+constexpr int UNIQUE_STEP = 2;
+constexpr uint64_t RESENT_BIT = UINT64_C(1) << 63;
 
 /* The data of a WRITE, which follows these, stays in the buffer of the ledger.
  */
-#define WRITE_HEAD_SIZE \
-    (sizeof(struct fuse_in_header) + sizeof(struct fuse_write_in))
+constexpr size_t WRITE_HEAD_SIZE =
+    sizeof(struct fuse_in_header) + sizeof(struct fuse_write_in);
 
 /* Other requests wait this long in the kernel for WRITEs that make no progress.
  */
-#define STALL_MS 1000
+constexpr int STALL_MS = 1000;
 
 /* A WRITE or READ of up to this size needs little memory beside its thread. */
-#define SMALL_SIZE (16u << 10)
+constexpr unsigned SMALL_SIZE = 16u << 10;
 
 /* How often a request that waits for room checks whether it is abandoned. */
-#define ROOM_POLL_MS 250
+constexpr int ROOM_POLL_MS = 250;
 
-#define LOG_PERIOD_MS 60000
+constexpr int LOG_PERIOD_MS = 60000;
 
 enum reader_state {
     READER_BUSY,

@@ -20,11 +20,11 @@
 
 /* A thread's next request belongs to the same call if it comes within this
  * time. One whose refusal is lost is served as usual. */
-#define STEP_MS      1000
-#define REFUSALS_MAX 256u
+constexpr int STEP_MS = 1000;
+constexpr unsigned REFUSALS_MAX = 256;
 
 /* The kernel may drop a directory that it has failed to move so many times. */
-#define FAILURES_MAX 16u
+constexpr unsigned FAILURES_MAX = 16;
 
 /* ----------------------------------------------------------------- refusals */
 

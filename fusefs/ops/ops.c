@@ -17,15 +17,15 @@
 #include "client/api/fs_known.h"
 
 /* How many of a caller's supplementary groups are considered. */
-#define GROUPS_MAX 1024
+constexpr int GROUPS_MAX = 1024;
 
 /* Read-ahead and asynchronous direct I/O requests in flight. */
-#define BACKGROUND_MAX 64u
+constexpr unsigned BACKGROUND_MAX = 64;
 
 /* Longer than a write waits for the leases of a dead mount. */
-#define WRITEBACK_STALL_MS 20000
+constexpr int WRITEBACK_STALL_MS = 20000;
 
-#define READAHEAD_MAX (1u << 20)
+constexpr unsigned READAHEAD_MAX = 1u << 20;
 
 /* ---------------------------------------------------------------- requests */
 

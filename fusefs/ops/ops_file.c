@@ -15,10 +15,10 @@
 
 /* A WRITE carries at most 256 pages. A direct one loses up to two of them for
  * each buffer that is not aligned: this allows for 32 buffers. */
-#define FULL_WRITE_PAGES 192u
+constexpr unsigned FULL_WRITE_PAGES = 192;
 
 /* The reply to COPY_FILE_RANGE has 32 bits for the length; whole pages. */
-#define COPY_MAX UINT64_C(0xfffff000)
+constexpr uint64_t COPY_MAX = 0xfffff000;
 
 /* ------------------------------------------------------------ open, create */
 

@@ -9,7 +9,7 @@
 
 /* How many requests before the first new one may lack a reply. The kernel
  * numbers them in steps of two. */
-#define UNKNOWN_REQUESTS_MAX (UINT64_C(1) << 20)
+constexpr uint64_t UNKNOWN_REQUESTS_MAX = UINT64_C(1) << 20;
 
 /* Whether the request uses an open file that this process does not have. */
 static bool has_unknown_handle(const struct fuse_in_header *header)

@@ -19,9 +19,9 @@ static_assert(FILE_FLAG_IMMUTABLE == FS_IMMUTABLE_FL &&
 
 /* On ext4 these have no effect, or concern only its layout on the disk. They
  * are dropped, so that an archive from there can be unpacked. */
-#define DROPPED_FLAGS                                                       \
-    (FS_SECRM_FL | FS_UNRM_FL | FS_COMPR_FL | FS_NOTAIL_FL | FS_TOPDIR_FL | \
-     FS_EXTENT_FL | FS_INDEX_FL)
+constexpr int DROPPED_FLAGS = FS_SECRM_FL | FS_UNRM_FL | FS_COMPR_FL |
+                              FS_NOTAIL_FL | FS_TOPDIR_FL | FS_EXTENT_FL |
+                              FS_INDEX_FL;
 
 static const struct {
     uint32_t flag;
@@ -33,7 +33,7 @@ static const struct {
     { FILE_FLAG_NOATIME, FS_XFLAG_NOATIME },
 };
 
-#define N_XFLAGS (sizeof xflags / sizeof *xflags)
+constexpr size_t N_XFLAGS = sizeof xflags / sizeof *xflags;
 
 static void get_flags(fuse_req_t req,
                       struct client *client,

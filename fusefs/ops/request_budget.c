@@ -8,7 +8,7 @@
 #include "common/thread/lock_guard.h"
 
 /* What a thread needs for itself, with its stack in the kernel. */
-#define WORKER_SIZE (96u << 10)
+constexpr unsigned WORKER_SIZE = 96u << 10;
 
 struct request_budget {
     uint64_t limit REBUILT;

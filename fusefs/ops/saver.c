@@ -10,7 +10,7 @@
 #include "client/api/fs_journal.h"
 
 /* Programs have paused once a whole period has had no change. */
-#define PAUSE_MS 25
+constexpr int PAUSE_MS = 25;
 
 static void run_round(struct saver *saver, enum save_kind kind)
 {

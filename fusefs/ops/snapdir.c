@@ -14,7 +14,7 @@
 #include "client/ledger/handover_marks.h"
 
 /* An rsync has up to 20 trees to compare with. */
-#define PASSAGES_MAX 256
+constexpr int PASSAGES_MAX = 256;
 
 /* A process has passed through the virtual directory of `parent`. */
 struct passage {

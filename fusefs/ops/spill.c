@@ -15,7 +15,7 @@
 #include "client/ledger/handover_marks.h"
 
 /* Bytes are encrypted in parts of this size, and places are aligned to it. */
-#define PART_SIZE (64u << 10)
+constexpr unsigned PART_SIZE = 64u << 10;
 
 struct spill {
     spill_opener *open_file REBUILT;

@@ -18,10 +18,10 @@
 #include "client/ledger/handover_marks.h"
 
 /* The child's requests wait while the client is handed over. */
-#define CHILD_MS 1000
+constexpr int CHILD_MS = 1000;
 
 /* Each of its calls can be crossed too. */
-#define ATTEMPTS 20
+constexpr int ATTEMPTS = 20;
 
 /* A job is a message with the file, and the writing end of a pipe. The child
  * closes them in that order, so that the file no longer keeps the mount busy
@@ -39,7 +39,7 @@ struct lookup {
 };
 
 /* The pauses before the attempts of a repeated lookup double from 1 ms on. */
-#define REPEATS 7
+constexpr int REPEATS = 7;
 
 /* The child starts with the first job, and ends with the client. */
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;

@@ -33,21 +33,21 @@
 
 /* How long a call waits for the gate, and the thread for a step of the child.
  */
-#define WAIT_MS 2000
-#define STEP_MS 5000
+constexpr int WAIT_MS = 2000;
+constexpr int STEP_MS = 5000;
 
 /* An armed gate makes sync(2) wait for a stopped client, so it is disarmed once
  * a whole period has had no change. */
-#define IDLE_MS 1000
+constexpr int IDLE_MS = 1000;
 
 /* The test passes if syncfs(2) outlasts a visit of this length. */
-#define TEST_MS 10
+constexpr int TEST_MS = 10;
 
-#define RETRY_MS_MIN 100
-#define RETRY_MS_MAX 300000
-#define REAP_MS      1000
+constexpr int RETRY_MS_MIN = 100;
+constexpr int RETRY_MS_MAX = 300000;
+constexpr int REAP_MS = 1000;
 
-#define NO_DEADLINE INT64_MAX
+constexpr int64_t NO_DEADLINE = INT64_MAX;
 
 enum state {
     UNUSED,

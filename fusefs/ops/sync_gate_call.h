@@ -14,12 +14,12 @@
  * it. Any other name there is the decimal node id of a mapped file. */
 #define GATE_DIRECTORY_FORMAT ".gabion-gate-%016llx"
 #define GATE_FILE             "gate"
-#define GATE_NAME_SIZE        32
+constexpr int GATE_NAME_SIZE = 32;
 
 /* The gate has two pages and a byte. Arming writes from the last byte of page 1
  * to one byte past that end. */
 #define GATE_SIZE(page) (2 * (uint64_t)(page) + 1)
-#define GATE_WRITE_SIZE 3u
+constexpr unsigned GATE_WRITE_SIZE = 3;
 
 enum gate_verb {
     /* To the child, which replies with GATE_DONE. */

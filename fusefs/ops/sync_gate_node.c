@@ -21,14 +21,14 @@
 
 /* The rest of a node id is from the token. The lowest bit is set in that of a
  * gate, and clear in that of its directory. */
-#define NODE_PREFIX ALIAS_RESERVED
-#define NODE_MASK   ALIAS_RESERVED_MASK
+constexpr uint64_t NODE_PREFIX = ALIAS_RESERVED;
+constexpr uint64_t NODE_MASK = ALIAS_RESERVED_MASK;
 
 /* Of the child's open files. The table of handles never reaches it. */
-#define HANDLE (UINT64_MAX - 1)
+constexpr uint64_t HANDLE = UINT64_MAX - 1;
 
-#define OPEN_NOFLUSH (1u << 5) /* FOPEN_NOFLUSH of Linux 5.16 */
-#define VALID_S      (UINT64_C(1) << 31)
+constexpr unsigned OPEN_NOFLUSH = 1u << 5; /* FOPEN_NOFLUSH of Linux 5.16 */
+constexpr uint64_t VALID_S = UINT64_C(1) << 31;
 
 static uint64_t directory_of(uint64_t token)
 {

@@ -15,9 +15,9 @@
 
 /* How long a commit is awaited in any case. An outage may concern only shards
  * and nodes that the changes do not need. */
-#define ATTEMPT_MS 2000
+constexpr int ATTEMPT_MS = 2000;
 
-#define POLL_MS 250
+constexpr int POLL_MS = 250;
 
 /* `gate` is NULL unless this is for a visit. */
 static int make_durable(struct ops_context *ops,

@@ -43,17 +43,17 @@
 
 #include "client/ledger/handover_marks.h"
 
-#define MINOR_OF_LINUX_6_16 44u
+constexpr unsigned MINOR_OF_LINUX_6_16 = 44;
 
 /* How soon a wait notices a stall, or that its caller has been killed. */
-#define TICK_MS 100
+constexpr int TICK_MS = 100;
 
 /* A write-back can be behind another that case 5 holds, by case 4. */
-#define N_ROUNDS 3
+constexpr int N_ROUNDS = 3;
 
 /* How long a call waits for a probe if it may have that file's lock itself: an
  * ioctl, or a change of a name that the client does not know as the file's. */
-#define UNKNOWN_LOCK_MS 1000
+constexpr int UNKNOWN_LOCK_MS = 1000;
 
 enum scope {
     SCOPE_NONE,

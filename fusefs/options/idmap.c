@@ -8,8 +8,8 @@
 #include "fusefs/options/options.h"
 
 /* The kernel's PROC_PID_INIT_INO and PROC_USER_INIT_INO. */
-#define HOST_PID_NAMESPACE  0xeffffffcu
-#define HOST_USER_NAMESPACE 0xeffffffdu
+constexpr unsigned HOST_PID_NAMESPACE = 0xeffffffc;
+constexpr unsigned HOST_USER_NAMESPACE = 0xeffffffd;
 
 /* The configured exports of the kernel's NFS server, and the current ones. */
 #define EXPORT_TABLES \

@@ -14,7 +14,7 @@
 
 #include "client/api/mount_source.h"
 
-#define MINUTE_MS 60000
+constexpr int MINUTE_MS = 60000;
 
 int option_list_append(char **list, const char *text)
 {

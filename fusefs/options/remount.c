@@ -24,8 +24,8 @@
 #include "client/api/options_request.h"
 
 /* Units that share a client may be reloaded together. */
-#define ATTEMPTS_MAX 300u
-#define ATTEMPT_MS   100
+constexpr unsigned ATTEMPTS_MAX = 300;
+constexpr int ATTEMPT_MS = 100;
 
 /* mount(8) keeps the flags that a remount does not name. */
 #define DEFAULT_FLAGS "suid,dev,exec,symfollow,atime,relatime,"

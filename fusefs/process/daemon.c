@@ -22,7 +22,7 @@
 #include "fusefs/process/syslog_forwarder.h"
 #include "fusefs/system/mountpoint.h"
 
-#define REPORT_MAX 1024u
+constexpr unsigned REPORT_MAX = 1024;
 
 /* --------------------------------------------------------------- the parent */
 

@@ -11,9 +11,9 @@
 #include "client/ledger/handover_marks.h"
 
 /* Exit codes of mount(8). */
-#define DAEMON_EXIT_USAGE       1
-#define DAEMON_EXIT_INTERRUPTED 8
-#define DAEMON_EXIT_MOUNT       32
+constexpr int DAEMON_EXIT_USAGE = 1;
+constexpr int DAEMON_EXIT_INTERRUPTED = 8;
+constexpr int DAEMON_EXIT_MOUNT = 32;
 
 struct daemon {
     int report_fd REBUILT;   /* pipe to the parent; -1: none */

@@ -25,29 +25,29 @@
 #include "fusefs/system/mountpoint.h"
 
 /* A connection is named after the kernel's internal form of a device number. */
-#define KERNEL_MINOR_BITS 20
+constexpr int KERNEL_MINOR_BITS = 20;
 
 /* No signal announces a core dump, which waits for all threads too. */
-#define POLL_S 2
+constexpr int POLL_S = 2;
 
 /* How often the guard checks whether the parent has reaped the client. */
-#define REAPED_POLL_MS 100
+constexpr int REAPED_POLL_MS = 100;
 
 /* How long it then keeps the session's marker: until the session would expire.
  */
-#define MARKER_MS 15000
+constexpr int MARKER_MS = 15000;
 
 /* journald finds the unit of a message only while its sender exists. */
-#define LOGGED_MS 500
+constexpr int LOGGED_MS = 500;
 
 /* The kernel numbers its requests in steps of two. The guard tries so many
  * numbers between two checks of the client, and gives up after some minutes. */
-#define UNIQUE_STEP       2u
-#define SWEEP_BATCH       1024u
-#define SWEEP_BATCHES_MAX (1u << 20)
+constexpr unsigned UNIQUE_STEP = 2;
+constexpr unsigned SWEEP_BATCH = 1024;
+constexpr unsigned SWEEP_BATCHES_MAX = 1u << 20;
 
 /* More than the largest WRITE request: 256 pages of up to 64 KiB. */
-#define REQUEST_SIZE_MAX (32u << 20)
+constexpr unsigned REQUEST_SIZE_MAX = 32u << 20;
 
 /* -------------------------------------------------------------- the client */
 

@@ -24,24 +24,24 @@
 
 /* The pause before a new client doubles while clients live for less than the
  * longest pause, unless they have served and were killed. */
-#define PAUSE_MS_MIN 100
-#define PAUSE_MS_MAX 5000
+constexpr int PAUSE_MS_MIN = 100;
+constexpr int PAUSE_MS_MAX = 5000;
 
 /* A killed client may be unable to exit until its successor replies to the
  * kernel (fusefs/process/guard.h). It counts as dead after this long. */
-#define DYING_MS 1000
+constexpr int DYING_MS = 1000;
 
 /* A successor that does not serve after this long is replaced. The time doubles
  * with each such successor, in case the machine is merely slow. */
-#define START_MS_MIN 10000
-#define START_MS_MAX 600000
+constexpr int START_MS_MIN = 10000;
+constexpr int START_MS_MAX = 600000;
 
 /* How many clients may try to save the changes of a mount that has ended. */
-#define LAST_CLIENTS_MAX 3u
+constexpr unsigned LAST_CLIENTS_MAX = 3;
 
 /* An announcement has the descriptors up to the ledger, then the program, then
  * the lock of the journal. A parent of 0.6.0 never closes that one. */
-#define N_KEPT (SUCCESSION_LEDGER + 1)
+constexpr int N_KEPT = SUCCESSION_LEDGER + 1;
 
 static_assert(N_KEPT + 1 < COMPANION_FDS_MAX, "an announcement is one message");
 

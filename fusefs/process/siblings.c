@@ -19,7 +19,7 @@
 #include "fusefs/process/succession.h"
 
 /* The ledger has the same name as the origin, but at least this size. */
-#define ORIGIN_SIZE_MAX (1 << 20)
+constexpr int ORIGIN_SIZE_MAX = 1 << 20;
 
 struct search {
     uint64_t cluster;

@@ -18,7 +18,7 @@ struct sibling {
     struct mountpoint_line mount;
 };
 
-#define SIBLINGS_ANY_CLUSTER UINT64_C(0)
+constexpr uint64_t SIBLINGS_ANY_CLUSTER = 0;
 
 typedef void sibling_visitor(void *context, struct sibling *sibling);
 

@@ -29,7 +29,7 @@
 #define OPTION "--take-over="
 
 /* A ledger has twice the room that its pieces can take (file_record.c). */
-#define LEDGER_FILE_SIZE_MIN ((size_t)1 << 30)
+constexpr size_t LEDGER_FILE_SIZE_MIN = (size_t)1 << 30;
 
 /* The path keeps its symbolic links, which an upgrade may change. */
 static void begin_origin(struct succession *succession)

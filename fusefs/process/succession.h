@@ -8,7 +8,7 @@
 #include "client/ledger/handover_marks.h"
 #include "client/ledger/saved.h"
 
-#define SUCCESSION_FORMAT 1u /* MountOrigin.format */
+constexpr unsigned SUCCESSION_FORMAT = 1; /* MountOrigin.format */
 
 enum succession_fd {
     SUCCESSION_DEVICE,

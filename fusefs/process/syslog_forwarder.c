@@ -19,7 +19,7 @@
 
 /* No message of the log has a control character. */
 #define DRAIN_MARK "\004\n"
-#define DRAIN_MS   2000
+constexpr int DRAIN_MS = 2000;
 
 static char unit[UNIT_NAME_SIZE] REBUILT; /* empty: use syslog(3) */
 static _Atomic bool is_started REBUILT;

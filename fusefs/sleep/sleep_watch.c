@@ -14,21 +14,21 @@
 #include "fusefs/sleep/sleep_gate.h"
 #include "fusefs/sleep/sleep_hold.h"
 
-#define POLL_MS 10
+constexpr int POLL_MS = 10;
 
 /* The mount is quiet once this many polls in a row have found no request. */
-#define QUIET_POLLS 10u
+constexpr unsigned QUIET_POLLS = 10;
 
 /* The longest delay of the sleep. It outlasts a call that gets no reply within
  * the default of `timeout=`. The kernel ends a lease's delay after 45 s. */
-#define DRAIN_MS 40000
+constexpr int DRAIN_MS = 40000;
 
 /* The longest hold after that, apart from the sleep, which this clock skips. A
  * hook may be waiting for a program that is held. */
-#define HOLD_MS 30000
+constexpr int HOLD_MS = 30000;
 
 /* How often to check on a program that keeps the file open for longer. */
-#define LINGER_MS 1000
+constexpr int LINGER_MS = 1000;
 
 struct sleep_watch {
     struct inflight *inflight REBUILT; /* borrowed */

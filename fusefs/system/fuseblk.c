@@ -19,19 +19,19 @@
 #include "fusefs/system/mountpoint.h"
 
 /* Linux 6.18 has protocol 7.45. */
-#define FUSEBLK_SYNCS_MINOR 45u
+constexpr unsigned FUSEBLK_SYNCS_MINOR = 45;
 
 /* Another process may take a free loop device first, and the kernel frees that
  * of an unmounted filesystem with a delay. */
-#define LOOP_ATTEMPTS_MAX 200u
+constexpr unsigned LOOP_ATTEMPTS_MAX = 200;
 static const struct timespec loop_pause = { .tv_nsec = 10 * 1000000L };
 
 /* Other programs get the lowest free numbers. The highest of these is valid
  * even with loop.max_part=31. NFS handles depend on both values. */
-#define STABLE_FIRST 1024u
-#define STABLE_COUNT 31744u
+constexpr unsigned STABLE_FIRST = 1024;
+constexpr unsigned STABLE_COUNT = 31744;
 
-#define LOOP_PATH_SIZE 32
+constexpr int LOOP_PATH_SIZE = 32;
 
 /* ---------------------------------------------------------------- the kernel
  */

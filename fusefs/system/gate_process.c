@@ -24,10 +24,10 @@
 
 /* How long a change of the gate's size is awaited, and how often it is checked.
  */
-#define SIZE_MS 2000
+constexpr int SIZE_MS = 2000;
 static const struct timespec size_pause = { .tv_nsec = 20000 };
 
-#define SYS_CACHESTAT 451 /* of Linux 6.5, on all architectures */
+constexpr int SYS_CACHESTAT = 451; /* of Linux 6.5, on all architectures */
 
 /* Set before any other thread uses them. */
 static struct gate_message beginning REBUILT;

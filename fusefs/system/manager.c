@@ -15,7 +15,7 @@
  * root. */
 #define PRIVATE_ADDRESS "unix:path=/run/systemd/private"
 
-#define QUERY_MS 1000
+constexpr int QUERY_MS = 1000;
 
 bool manager_is_available(void)
 {

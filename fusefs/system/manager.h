@@ -11,7 +11,7 @@
 #define MANAGER_INTERFACE "org.freedesktop.systemd1.Manager"
 
 /* How long a mount command waits for a reply. */
-#define MANAGER_WAIT_MS 10000
+constexpr int MANAGER_WAIT_MS = 10000;
 
 struct sd_bus;
 

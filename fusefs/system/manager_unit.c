@@ -14,7 +14,7 @@
 #define UNIT_INTERFACE MANAGER_NAME ".Unit"
 
 /* For calls that nothing would repeat. */
-#define PATIENCE_MS 90000
+constexpr int PATIENCE_MS = 90000;
 
 struct unit {
     sd_bus *bus; /* owned */

@@ -5,7 +5,7 @@
 
 #include "common/config/mountpoint_line.h"
 
-#define MOUNT_QUERY_SIZE 32768
+constexpr int MOUNT_QUERY_SIZE = 32768;
 
 struct mount_query_target {
     const struct mountpoint_line *mount; /* borrowed */

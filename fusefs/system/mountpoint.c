@@ -30,10 +30,10 @@
 
 /* A dead mount fails a request at once. One that takes this long has a client.
  */
-#define PROBE_S 2u
+constexpr unsigned PROBE_S = 2;
 
 /* The kernel queues INIT during mount(2), which may not have returned yet. */
-#define INIT_WAIT_MS 1000
+constexpr int INIT_WAIT_MS = 1000;
 
 /* ---------------------------------------------------------------- mountinfo */
 

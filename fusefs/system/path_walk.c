@@ -8,7 +8,7 @@
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
-#define LINKS_MAX 40u /* as in path_resolution(7) */
+constexpr unsigned LINKS_MAX = 40; /* as in path_resolution(7) */
 
 struct goal {
     dev_t device;

@@ -17,7 +17,7 @@
 
 #define SCOPE_PREFIX "gabion-fusefs-"
 
-#define POLL_MS 5
+constexpr int POLL_MS = 5;
 
 static bool shares_mounts_with_manager(void)
 {

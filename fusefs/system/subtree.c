@@ -23,10 +23,10 @@
 #include "fusefs/system/fuseblk.h"
 #include "fusefs/system/mountpoint.h"
 
-#define OPTIONS_MAX ((size_t)24)
+constexpr size_t OPTIONS_MAX = 24;
 
 /* mount(2) takes no more. */
-#define FLAGS_SIZE_MAX 4096
+constexpr int FLAGS_SIZE_MAX = 4096;
 
 static int checked(long result)
 {

@@ -42,24 +42,24 @@
 
 /* The period of the checks while the unit waits for its start, and at the end
  * of a shutdown. */
-#define CHECK_MS 50
+constexpr int CHECK_MS = 50;
 
 /* How long it then waits for the other processes, or for a reply of systemd. */
-#define END_MS 20000
+constexpr int END_MS = 20000;
 
 /* How long the boot waits for the cover to appear. */
-#define COVER_MS 30000
+constexpr int COVER_MS = 30000;
 
 /* A mount that has been without a process for this long is not in the middle of
  * an unmount. */
-#define EXPOSED_MS 3000
+constexpr int EXPOSED_MS = 3000;
 
 /* How many local directories are watched, and how deep. The boot waits for the
  * search. */
-#define WATCHED_MAX 1000u
-#define DEPTH_MAX   16u
+constexpr unsigned WATCHED_MAX = 1000;
+constexpr unsigned DEPTH_MAX = 16;
 
-#define SEARCH_BITS (S_IXUSR | S_IXGRP | S_IXOTH)
+constexpr int SEARCH_BITS = S_IXUSR | S_IXGRP | S_IXOTH;
 
 /* The generator sets this variable if the mount point may be a file. */
 #define IS_BIND "GABION_BARRIER_IS_BIND"

@@ -21,16 +21,16 @@
 #include "fusefs/unit/cover_server.h"
 
 /* The period of the checks while the machine boots, and afterwards. */
-#define BOOTING_MS 100
-#define RUNNING_MS 1000
+constexpr int BOOTING_MS = 100;
+constexpr int RUNNING_MS = 1000;
 
 /* A call that has passed the mount point just before the real mount appeared
  * has this long to arrive. */
-#define LINGER_MS 1000
+constexpr int LINGER_MS = 1000;
 
 /* How long before systemd's time limit the unit counts as started. A machine
  * that boots may be overloaded. */
-#define MARGIN_MS 15000
+constexpr int MARGIN_MS = 15000;
 
 #define DEFAULTS "GABION_MOUNT_DEFAULTS"
 

@@ -26,10 +26,10 @@
 #include "fusefs/system/mountpoint.h"
 
 /* How often the waiting calls are examined. */
-#define TICK_MS 100
+constexpr int TICK_MS = 100;
 
 /* The kernel takes no smaller limit, and no file can be written anyway. */
-#define WRITE_SIZE_MAX 4096u
+constexpr unsigned WRITE_SIZE_MAX = 4096;
 
 struct waiter {
     uint64_t unique;

@@ -10,7 +10,7 @@
 #include "client/ledger/handover_marks.h"
 
 /* No call waits longer. */
-#define COVER_WAIT_MS 90000
+constexpr int COVER_WAIT_MS = 90000;
 
 struct cover_server {
     int device TRANSIENT; /* borrowed: that of the mounted cover */

@@ -10,7 +10,7 @@
 #include "gateway/store/protection.h"
 #include "gateway/store/tree.h"
 
-#define ACL_XML_SIZE_MAX (64u << 10)
+constexpr unsigned ACL_XML_SIZE_MAX = 64u << 10;
 
 static bool has_acls(const struct bucket *bucket)
 {

@@ -16,10 +16,10 @@
 #include "gateway/store/key.h"
 #include "gateway/store/protection.h"
 
-#define NO_ID      UINT32_MAX /* which no file or ACL has */
-#define READ_ALL   (S_IRUSR | S_IRGRP | S_IROTH)
-#define WRITE_ALL  (S_IWUSR | S_IWGRP | S_IWOTH)
-#define SEARCH_ALL (S_IXUSR | S_IXGRP | S_IXOTH)
+constexpr uint32_t NO_ID = UINT32_MAX; /* which no file or ACL has */
+constexpr int READ_ALL = S_IRUSR | S_IRGRP | S_IROTH;
+constexpr int WRITE_ALL = S_IWUSR | S_IWGRP | S_IWOTH;
+constexpr int SEARCH_ALL = S_IXUSR | S_IXGRP | S_IXOTH;
 
 struct admission_view admission_view_of(const struct s3_request *request,
                                         const struct bucket *bucket)

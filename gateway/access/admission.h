@@ -42,7 +42,7 @@
 
 #include "gateway/store/object.h"
 
-#define ADMISSION_REFUSED (-EDOM)
+constexpr int ADMISSION_REFUSED = -EDOM;
 
 /* What the directories between a bucket and a key allow. */
 struct admission_path {

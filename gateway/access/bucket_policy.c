@@ -9,7 +9,7 @@
 #include "gateway/auth/users.h"
 
 /* A user's DeleteObjects is evaluated for up to 1,000 keys. */
-#define BULK_STEPS_MAX (INT64_C(32) << 20)
+constexpr int64_t BULK_STEPS_MAX = INT64_C(32) << 20;
 
 static const struct wildcard_syntax plain_syntax = { .has_wildcards = true };
 

@@ -13,10 +13,10 @@
 #include "gateway/access/policy_condition.h"
 #include "gateway/access/query.h"
 
-#define BUCKET_POLICY_SIZE_MAX (20u << 10)
+constexpr unsigned BUCKET_POLICY_SIZE_MAX = 20u << 10;
 
 /* The work that one request may spend on policies; see wildcard.h. */
-#define BUCKET_POLICY_STEPS_MAX (INT64_C(2) << 20)
+constexpr int64_t BUCKET_POLICY_STEPS_MAX = INT64_C(2) << 20;
 
 /* The resources of other services begin with this, which no bucket's name does.
  */

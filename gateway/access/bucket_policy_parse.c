@@ -17,7 +17,7 @@
 #define TEMPLATE_MARKS "{}<>$%"
 
 /* Of a new identity policy with its white space. */
-#define SPACED_SIZE_MAX ((size_t)16 * BUCKET_POLICY_SIZE_MAX)
+constexpr size_t SPACED_SIZE_MAX = (size_t)16 * BUCKET_POLICY_SIZE_MAX;
 
 struct parser {
     struct arena *arena;

@@ -6,10 +6,10 @@
 
 #include "gateway/protocol/encoding.h"
 
-#define RULE_ID_SIZE_MAX 255u
+constexpr unsigned RULE_ID_SIZE_MAX = 255;
 
 /* Each name of a preflight request is compared with every pattern. */
-#define HEADER_NAMES_MAX 256u
+constexpr unsigned HEADER_NAMES_MAX = 256;
 
 /* ---------------------------------------------------------------- checking */
 

@@ -10,8 +10,8 @@
 #include "gateway/protocol/xml_reader.h"
 #include "gateway/protocol/xml_writer.h"
 
-#define CORS_SIZE_MAX  (64u << 10)
-#define CORS_RULES_MAX 100u
+constexpr unsigned CORS_SIZE_MAX = 64u << 10;
+constexpr unsigned CORS_RULES_MAX = 100;
 
 /* The root element of a configuration. */
 #define CORS_ROOT "CORSConfiguration"

@@ -8,7 +8,7 @@
 #include "gateway/protocol/request.h"
 #include "gateway/protocol/xml_reader.h"
 
-#define GRANTS_MAX 100u
+constexpr unsigned GRANTS_MAX = 100;
 
 /* The first three values are stored: see Grant in annotation.proto. */
 enum grantee {

@@ -15,7 +15,7 @@
 #include "gateway/protocol/request.h"
 #include "gateway/store/bucket.h"
 
-#define OWNER_OF_BUCKET UINT64_C(0)
+constexpr uint64_t OWNER_OF_BUCKET = 0;
 
 /* The values are stored: see Bucket in gateway/store/annotation.proto. */
 enum ownership {

@@ -16,10 +16,10 @@
 
 #define DIGITS "0123456789"
 
-#define ARN_SIZE 256u
+constexpr unsigned ARN_SIZE = 256;
 
 /* The cost of looking up a key or parsing a value, besides its length. */
-#define OPERAND_STEPS 16
+constexpr int OPERAND_STEPS = 16;
 
 enum operand {
     OPERAND_STRING,

@@ -6,7 +6,7 @@
 
 /* The work for each bucket. It is far less than a request may spend, because
  * any user can create buckets whose policies use it up. */
-#define BUCKET_STEPS_MAX (INT64_C(128) << 10)
+constexpr int64_t BUCKET_STEPS_MAX = INT64_C(128) << 10;
 
 bool sharing_includes(const struct s3_request *request,
                       const struct bucket *bucket)

@@ -4,7 +4,7 @@
 #include <strings.h>
 
 /* How much a search by the C library covers in the time of one comparison. */
-#define SEARCH_BYTES_PER_STEP 8u
+constexpr unsigned SEARCH_BYTES_PER_STEP = 8;
 
 struct variable {
     const char *name;

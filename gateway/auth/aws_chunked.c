@@ -10,10 +10,12 @@
 #include "gateway/auth/signature_v4.h"
 #include "gateway/http/text.h"
 
-#define PIECE_SIZE        (1u << 20) /* requested from the encoded source */
-#define LINE_SIZE         256u
-#define SIZE_DIGITS_MAX   16u
-#define TRAILER_LINES_MAX 8u
+/* Requested from the encoded source. */
+constexpr unsigned PIECE_SIZE = 1u << 20;
+
+constexpr unsigned LINE_SIZE = 256;
+constexpr unsigned SIZE_DIGITS_MAX = 16;
+constexpr unsigned TRAILER_LINES_MAX = 8;
 
 #define CHUNK_SIGNATURE   ";chunk-signature="
 #define TRAILER_SIGNATURE "x-amz-trailer-signature"

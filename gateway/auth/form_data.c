@@ -7,8 +7,8 @@
 
 #include "gateway/http/text.h"
 
-#define WINDOW_SIZE         (64u << 10)
-#define BOUNDARY_LENGTH_MAX 70u /* RFC 2046, section 5.1.1 */
+constexpr unsigned WINDOW_SIZE = 64u << 10;
+constexpr unsigned BOUNDARY_LENGTH_MAX = 70; /* RFC 2046, section 5.1.1 */
 
 #define CRLF        "\r\n"
 #define MEDIA_TYPE  "multipart/form-data"

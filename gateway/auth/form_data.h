@@ -13,8 +13,8 @@
 #include "gateway/auth/body_source.h"
 
 /* Limits of all that precedes the file's bytes. */
-#define FORM_DATA_PREFIX_SIZE_MAX (64u << 10)
-#define FORM_DATA_FIELDS_MAX      256u
+constexpr unsigned FORM_DATA_PREFIX_SIZE_MAX = 64u << 10;
+constexpr unsigned FORM_DATA_FIELDS_MAX = 256;
 
 /* Everything is in the request's arena. */
 struct form_data {

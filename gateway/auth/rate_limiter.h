@@ -17,7 +17,7 @@
 
 /* A request is also refused if its user's transfers are so many that each piece
  * waits longer than this. */
-#define RATE_LIMITER_BACKLOG_NS_MAX INT64_C(8000000000)
+constexpr int64_t RATE_LIMITER_BACKLOG_NS_MAX = 8000000000;
 
 struct rate_limiter;
 

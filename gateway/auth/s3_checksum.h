@@ -28,8 +28,10 @@ enum s3_checksum_type {
 
 #define S3_CHECKSUM_HEADER_PREFIX "x-amz-checksum-"
 
-#define S3_CHECKSUM_SIZE_MAX  64u
-#define S3_CHECKSUM_TEXT_SIZE 100u /* base64, "-", a 32-bit count, NUL */
+constexpr unsigned S3_CHECKSUM_SIZE_MAX = 64;
+
+/* base64, "-", a 32-bit count, NUL. */
+constexpr unsigned S3_CHECKSUM_TEXT_SIZE = 100;
 
 /* Zero-initialized: no checksum. */
 struct s3_checksum {

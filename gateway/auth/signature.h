@@ -13,7 +13,7 @@
 #include "gateway/protocol/request.h"
 
 /* How far the client's clock may differ from the gateway's. */
-#define SIGNATURE_SKEW_S_MAX 900
+constexpr int SIGNATURE_SKEW_S_MAX = 900;
 
 enum signature_place {
     SIGNATURE_IN_HEADER, /* Authorization */

@@ -13,10 +13,10 @@
 #include "gateway/protocol/encoding.h"
 #include "gateway/protocol/reply.h"
 
-#define HEX_SIZE       ENCODING_HEX_SIZE(DIGEST_SHA256_SIZE)
-#define DAY_LENGTH     8u /* "20130524" */
-#define TIMESTAMP_SIZE sizeof "20130524T000000Z"
-#define SCOPE_SIZE_MAX 128u
+constexpr size_t HEX_SIZE = ENCODING_HEX_SIZE(DIGEST_SHA256_SIZE);
+constexpr unsigned DAY_LENGTH = 8; /* "20130524" */
+constexpr size_t TIMESTAMP_SIZE = sizeof "20130524T000000Z";
+constexpr unsigned SCOPE_SIZE_MAX = 128;
 
 #define EMPTY_SHA256 \
     "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"

@@ -11,7 +11,7 @@
 #define SIGNATURE_V4_UNSIGNED "UNSIGNED-PAYLOAD"
 
 /* The longest life of a presigned URL: a week. */
-#define SIGNATURE_V4_EXPIRES_S_MAX 604800
+constexpr int SIGNATURE_V4_EXPIRES_S_MAX = 604800;
 
 /* Parse the signature at `place` and check its time and scope. `region` is the
  * region that the scope must name; NULL: any.

@@ -12,7 +12,7 @@
 #define ID_PREFIX "GAT"
 
 /* A token is the base64 of a struct aead_seal and the encrypted session. */
-#define SEALED_SIZE_MAX (TEMPORARY_KEY_POLICY_SIZE_MAX + 256u)
+constexpr unsigned SEALED_SIZE_MAX = TEMPORARY_KEY_POLICY_SIZE_MAX + 256u;
 
 bool temporary_key_is_id(const char *text)
 {

@@ -15,8 +15,8 @@
 #include "proto/cluster.pb-c.h"
 
 /* A token must fit into a request's headers, also in a presigned URL. */
-#define TEMPORARY_KEY_POLICY_SIZE_MAX 4096u
-#define TEMPORARY_KEY_NAME_SIZE_MAX   64u
+constexpr unsigned TEMPORARY_KEY_POLICY_SIZE_MAX = 4096;
+constexpr unsigned TEMPORARY_KEY_NAME_SIZE_MAX = 64;
 
 /* What a request reveals of a temporary key. Both are borrowed. */
 struct temporary_key {

@@ -23,7 +23,7 @@
 #include "gateway/protocol/date.h"
 
 /* Unknown keys and names cause a query for the map at most this often. */
-#define REFRESH_PERIOD_NS (NS_PER_S / 10)
+constexpr int64_t REFRESH_PERIOD_NS = NS_PER_S / 10;
 
 struct users {
     struct client *client;        /* borrowed */

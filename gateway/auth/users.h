@@ -16,7 +16,7 @@
 struct client;
 
 /* The uid and gid of a user that has none of its own, or is squashed. */
-#define USER_NOBODY 65534u
+constexpr unsigned USER_NOBODY = 65534;
 
 /* The policies of a request besides the bucket's. */
 enum user_policy {

@@ -27,7 +27,7 @@
 
 #define UPLOADS_KEY STORE_RESERVED_NAME "/" UPLOAD_DIRS_NAME "/"
 
-#define ATTEMPTS_MAX 3u
+constexpr unsigned ATTEMPTS_MAX = 3;
 
 /* Get a directory that may be removed once it is empty.
  * Errors: -ENOTEMPTY the entry is anything else; -ENOENT */

@@ -17,7 +17,7 @@
 
 /* The work after which a page ends, in the unit of key_walk_cost(). It allows
  * for a full page whose keys have several directories of their own each. */
-#define KEY_PAGE_COST_MAX (1u << 18)
+constexpr unsigned KEY_PAGE_COST_MAX = 1u << 18;
 
 struct key_page_query {
     struct client *client;   /* borrowed */

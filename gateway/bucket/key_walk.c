@@ -21,14 +21,14 @@
 #include "gateway/bucket/dir_scan.h"
 
 /* Entries to read after a seek, because another seek may follow at once. */
-#define N_AFTER_SEEK 8u
+constexpr unsigned N_AFTER_SEEK = 8;
 
 /* Only so many of the innermost directories keep their pages in memory. */
-#define N_PAGES_MAX 8u
+constexpr unsigned N_PAGES_MAX = 8;
 
 /* A page that is read ahead has room for this many entries, plus twice as many
  * as are expected. */
-#define N_AHEAD_SPARE 64u
+constexpr unsigned N_AHEAD_SPARE = 64;
 
 struct deferred {
     size_t size;                /* of the name */

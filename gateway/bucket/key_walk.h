@@ -17,10 +17,10 @@
 
 #include "client/api/fs_whole.h"
 
-#define KEY_WALK_SIZE_MAX 2048u
+constexpr unsigned KEY_WALK_SIZE_MAX = 2048;
 
 /* The cost of one RPC, where that of one entry read is 1. */
-#define KEY_WALK_RPC_COST 32u
+constexpr unsigned KEY_WALK_RPC_COST = 32;
 
 struct key_walk;
 

@@ -12,7 +12,7 @@
 #include "gateway/bucket/page.h"
 #include "gateway/protocol/reply.h"
 
-#define N_BUCKETS_MAX 10000u
+constexpr unsigned N_BUCKETS_MAX = 10000;
 
 struct bucket_list {
     struct s3_request *request; /* borrowed */

@@ -8,8 +8,8 @@
 #include "gateway/protocol/reply.h"
 #include "gateway/protocol/xml_schema.h"
 
-#define CONFIGURATION_SIZE_MAX (64u << 10)
-#define REGION_SIZE_MAX        63u
+constexpr unsigned CONFIGURATION_SIZE_MAX = 64u << 10;
+constexpr unsigned REGION_SIZE_MAX = 63;
 
 #define REGION_CHARACTERS \
     "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_"

@@ -12,7 +12,7 @@
 #include "gateway/protocol/request.h"
 #include "gateway/protocol/xml_writer.h"
 
-#define PAGE_ITEMS_MAX 1000u
+constexpr unsigned PAGE_ITEMS_MAX = 1000;
 
 /* The strings are borrowed, and empty if the client has sent none. */
 struct page_query {

@@ -16,8 +16,8 @@
 #include "gateway/store/object.h"
 
 /* A change may be committed this long after its ctime. */
-#define COMMIT_DELAY_NS (300 * NS_PER_S)
-#define CLOCK_ERROR_NS  (CLOCK_WRONG_MS * (NS_PER_S / MS_PER_S))
+constexpr int64_t COMMIT_DELAY_NS = 300 * NS_PER_S;
+constexpr int64_t CLOCK_ERROR_NS = CLOCK_WRONG_MS * (NS_PER_S / MS_PER_S);
 
 /* The scan of a bucket after a gap. */
 struct scan {

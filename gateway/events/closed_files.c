@@ -20,14 +20,14 @@
 #include "gateway/store/retention.h"
 #include "gateway/store/tree.h"
 
-#define SETTLE_MS 1000
-#define BATCH_MS  200 /* of locking, before the feed is read again */
+constexpr int SETTLE_MS = 1000;
+constexpr int BATCH_MS = 200; /* of locking, before the feed is read again */
 
 /* How long a file may wait for its rename under an unlikely scratch name. */
-#define UNLIKELY_MS 5000
+constexpr int UNLIKELY_MS = 5000;
 
 /* The longest pause between attempts on a file that has other hard links. */
-#define LINKED_PAUSE_MS 60000
+constexpr int LINKED_PAUSE_MS = 60000;
 
 #define UNKNOWN_PATH "?"
 

@@ -12,10 +12,10 @@
 #include "gateway/protocol/encoding.h"
 #include "gateway/store/object.h"
 
-#define RETRY_MS_MIN   100
-#define RETRY_MS_MAX   5000
-#define MARK_PERIOD_MS 1000
-#define WARN_PERIOD_MS 60000
+constexpr int RETRY_MS_MIN = 100;
+constexpr int RETRY_MS_MAX = 5000;
+constexpr int MARK_PERIOD_MS = 1000;
+constexpr int WARN_PERIOD_MS = 60000;
 
 void courier_report_gap(struct courier *courier, const char *cause)
 {

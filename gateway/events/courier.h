@@ -11,7 +11,7 @@
 #include "gateway/events/webhook_client.h"
 
 /* After failures for this long, another gateway may try. */
-#define COURIER_FAILING_MS_MAX 60000
+constexpr int COURIER_FAILING_MS_MAX = 60000;
 
 enum courier_metric {
     COURIER_SENT,

@@ -19,15 +19,15 @@
 /* Of the progress. No webhook can have this name. */
 #define NAME ".default retention"
 
-#define POLL_MS        500   /* for a turn */
-#define SEARCH_MS      30000 /* for the first or last default retention */
-#define READ_MS        100
-#define SAVE_MS        5000
-#define IDLE_SAVE_MS   600000
-#define WARN_PERIOD_MS 60000
+constexpr int POLL_MS = 500;     /* for a turn */
+constexpr int SEARCH_MS = 30000; /* for the first or last default retention */
+constexpr int READ_MS = 100;
+constexpr int SAVE_MS = 5000;
+constexpr int IDLE_SAVE_MS = 600000;
+constexpr int WARN_PERIOD_MS = 60000;
 
 /* How much older than its commit the ctime of a change may be. */
-#define COMMIT_DELAY_NS (300 * NS_PER_S)
+constexpr int64_t COMMIT_DELAY_NS = 300 * NS_PER_S;
 
 struct default_lock {
     struct store *store; /* borrowed */

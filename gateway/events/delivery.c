@@ -15,14 +15,14 @@
 #include "gateway/protocol/date.h"
 #include "gateway/store/key.h"
 
-#define SAVE_PERIOD_MS 1000
+constexpr int SAVE_PERIOD_MS = 1000;
 
 /* Changes that give no event move the cursor too. A save is such a change, so
  * only many of them cause another. */
-#define PASSED_MAX 5000u
+constexpr unsigned PASSED_MAX = 5000;
 
-#define SCAN_DELAY_MS  1000 /* the other shards may have gaps too */
-#define WARN_PERIOD_MS 60000
+constexpr int SCAN_DELAY_MS = 1000; /* the other shards may have gaps too */
+constexpr int WARN_PERIOD_MS = 60000;
 
 void delivery_note_gap(struct delivery *delivery, const char *cause)
 {

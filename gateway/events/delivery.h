@@ -15,10 +15,10 @@
 
 /* The gateway is stopping, another one has taken over or should try to, or the
  * webhook is no longer in use. */
-#define DELIVERY_OVER (-ECANCELED)
+constexpr int DELIVERY_OVER = -ECANCELED;
 
 /* With more bytes of open changes, the older progress stays in force. */
-#define DELIVERY_SAVED_OPEN_MAX (FS_ANNOTATION_MAX / 4)
+constexpr unsigned DELIVERY_SAVED_OPEN_MAX = FS_ANNOTATION_MAX / 4;
 
 /* A client, and how many files it has removed from buckets with versions since
  * it last added to a history. */
@@ -27,7 +27,7 @@ struct remover {
     uint64_t n_unmarked;
 };
 
-#define DELIVERY_REMOVERS 251u
+constexpr unsigned DELIVERY_REMOVERS = 251;
 
 struct delivery {
     struct courier *courier; /* borrowed */

@@ -9,10 +9,10 @@
 
 #define COUNT(array) (sizeof(array) / sizeof *(array))
 
-#define RULES_MAX       100u
-#define EVENTS_MAX      16u
-#define TEXT_LENGTH_MAX 255u /* of an id or ARN */
-#define EVENT_PREFIX    "s3:"
+constexpr unsigned RULES_MAX = 100;
+constexpr unsigned EVENTS_MAX = 16;
+constexpr unsigned TEXT_LENGTH_MAX = 255; /* of an id or ARN */
+#define EVENT_PREFIX "s3:"
 
 /* By NotificationRule.form. */
 static const struct {

@@ -14,9 +14,9 @@
 #include "gateway/events/progress.h"
 #include "gateway/store/key.h"
 
-#define NAME_FORMAT   "%016" PRIx64 "-%016" PRIx64 "-%s"
-#define PREFIX_LENGTH 34u
-#define COPY_MODE     0755 /* its parent is private */
+#define NAME_FORMAT "%016" PRIx64 "-%016" PRIx64 "-%s"
+constexpr unsigned PREFIX_LENGTH = 34;
+constexpr int COPY_MODE = 0755; /* its parent is private */
 
 struct copy {
     struct subscriber rules; /* its arena has the next two as well */

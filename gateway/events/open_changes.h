@@ -9,9 +9,9 @@
 #include "common/memory/arena.h"
 #include "proto/annotation.pb-c.h"
 
-#define OPEN_WRITE  GABION__S3__OPEN_CHANGE__KIND__WRITE
-#define OPEN_MARKER GABION__S3__OPEN_CHANGE__KIND__MARKER
-#define OPEN_INTENT GABION__S3__OPEN_CHANGE__KIND__INTENT
+constexpr int OPEN_WRITE = GABION__S3__OPEN_CHANGE__KIND__WRITE;
+constexpr int OPEN_MARKER = GABION__S3__OPEN_CHANGE__KIND__MARKER;
+constexpr int OPEN_INTENT = GABION__S3__OPEN_CHANGE__KIND__INTENT;
 
 struct open_change {
     struct hash_link link;

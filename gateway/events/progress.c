@@ -9,9 +9,9 @@
 #include "gateway/protocol/date.h"
 #include "gateway/store/tree.h"
 
-#define DIRECTORY_MODE 0700
-#define START_POLL_MS  20
-#define START_MS_MAX   30000
+constexpr int DIRECTORY_MODE = 0700;
+constexpr int START_POLL_MS = 20;
+constexpr int START_MS_MAX = 30000;
 
 static const char *path_of(struct arena *arena, const char *webhook)
 {

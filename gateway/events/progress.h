@@ -9,7 +9,7 @@
 
 /* A mutex of the bucket. A PUT holds it from before it stores the rules until
  * after progress_note_rules(), so that they are not taken for copied ones. */
-#define PROGRESS_RULES_MUTEX UINT64_C(0x72756c6573)
+constexpr uint64_t PROGRESS_RULES_MUTEX = 0x72756c6573;
 
 /* Everything is in an arena. */
 struct progress {

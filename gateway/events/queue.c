@@ -21,12 +21,12 @@
 
 #include "gateway/events/progress.h"
 
-#define NAME_PREFIX   "events-"
-#define FILE_MODE     0600
-#define TAIL_SIZE_MAX (256u << 10)
-#define FILE_SIZE_MAX (16u << 20) /* a larger file is damaged */
-#define FILE_OVERHEAD 4096u       /* limits the number of small files */
-#define DRAIN_MS      100         /* a flush waits so long for the sender */
+#define NAME_PREFIX "events-"
+constexpr int FILE_MODE = 0600;
+constexpr unsigned TAIL_SIZE_MAX = 256u << 10;
+constexpr unsigned FILE_SIZE_MAX = 16u << 20; /* a larger file is damaged */
+constexpr unsigned FILE_OVERHEAD = 4096; /* limits the number of small files */
+constexpr int DRAIN_MS = 100; /* a flush waits so long for the sender */
 
 /* ------------------------------------------------------------------- names */
 

@@ -14,15 +14,15 @@
 #include "gateway/store/key.h"
 #include "gateway/store/tree.h"
 
-#define MARKER_SEARCH_MAX 4u /* entries of a key's history */
+constexpr unsigned MARKER_SEARCH_MAX = 4; /* entries of a key's history */
 
 /* After so many removals without a delete marker, a client counts as a mount.
  * With a search for each further one, its rm -r would outrun the reader. */
-#define UNMARKED_MAX 256u
+constexpr unsigned UNMARKED_MAX = 256;
 
 /* No removal is remembered beyond this size of the open changes, so that a
  * mount's rm -r cannot keep the progress from being saved. */
-#define REMEMBERED_SIZE_MAX (64u << 10)
+constexpr unsigned REMEMBERED_SIZE_MAX = 64u << 10;
 
 /* The handling of one change. Pointers are borrowed. */
 struct step {

@@ -14,7 +14,7 @@
 #include "client/api/feed.h"
 #include "gateway/events/webhook_client.h"
 
-#define NAME_LENGTH_MAX 48u
+constexpr unsigned NAME_LENGTH_MAX = 48;
 #define NAME_CHARS \
     "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_"
 

@@ -13,17 +13,20 @@
 #include "gateway/events/delivery.h"
 #include "gateway/events/translate.h"
 
-#define POLL_MS        3000  /* for a turn */
-#define SEARCH_MS      30000 /* for buckets that were copied with their rules */
-#define READ_MS        250
-#define SCAN_PAUSE_MS  60000
-#define WARN_PERIOD_MS 60000
+constexpr int POLL_MS = 3000; /* for a turn */
+
+/* For buckets that were copied with their rules. */
+constexpr int SEARCH_MS = 30000;
+
+constexpr int READ_MS = 250;
+constexpr int SCAN_PAUSE_MS = 60000;
+constexpr int WARN_PERIOD_MS = 60000;
 
 /* Beyond this size, the oldest open changes end early. They also do if they
  * have prevented a save for so many changes that the feed may soon drop the
  * cursor. */
-#define OPEN_SIZE_MAX (1u << 20)
-#define UNSAVED_MAX   100000u
+constexpr unsigned OPEN_SIZE_MAX = 1u << 20;
+constexpr unsigned UNSAVED_MAX = 100000;
 
 struct notifier {
     const struct webhooks *webhooks; /* borrowed */
@@ -57,7 +60,7 @@ static int on_event(void *context, const struct feed_event *change)
 }
 
 /* A busy feed counts as up to date if it lags by no more than this. */
-#define LAG_MS 500
+constexpr int LAG_MS = 500;
 
 /* While the feed has more, that may include the end of an open change. */
 static int end_overdue(struct delivery *delivery)

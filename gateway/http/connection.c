@@ -13,20 +13,20 @@
 #include "common/clock.h"
 #include "common/thread/lock_guard.h"
 
-#define SWEEP_MS          250
-#define SWEEP_DRAINING_MS 20
+constexpr int SWEEP_MS = 250;
+constexpr int SWEEP_DRAINING_MS = 20;
 
 /* A connection that has been idle for a shorter time is probably about to be
  * used, and is not evicted. */
-#define EVICTION_IDLE_MS_MIN 1000
+constexpr int EVICTION_IDLE_MS_MIN = 1000;
 
-#define EVICTION_RETRY_MS 100
+constexpr int EVICTION_RETRY_MS = 100;
 
 /* An unauthorized request is always cut at this multiple of the patience. */
-#define UNAUTHORIZED_LAG_FACTOR 10
+constexpr int UNAUTHORIZED_LAG_FACTOR = 10;
 
 /* An accepted socket never arrives if libmicrohttpd runs out of memory. */
-#define ARRIVAL_MS_MAX 1000
+constexpr int ARRIVAL_MS_MAX = 1000;
 
 static bool is_draining(const struct connection_set *set)
 {

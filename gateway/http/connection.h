@@ -28,7 +28,7 @@
 #include "gateway/http/coroutine.h"
 
 /* Bytes per second, in both directions together. */
-#define CONNECTION_RATE_MIN (16u << 10)
+constexpr unsigned CONNECTION_RATE_MIN = 16u << 10;
 
 /* IDLE -> UNAUTHORIZED [-> ANONYMOUS or SIGNED [-> UNAUTHORIZED]] -> IDLE */
 enum connection_state {

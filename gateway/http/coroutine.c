@@ -8,8 +8,8 @@
 
 /* Address space, of which only the pages that are used cost memory. An overflow
  * faults in the guard area at the bottom. */
-#define STACK_SIZE (1u << 20)
-#define GUARD_SIZE (128u << 10)
+constexpr unsigned STACK_SIZE = 1u << 20;
+constexpr unsigned GUARD_SIZE = 128u << 10;
 
 /* One side of a switch between stacks. */
 struct side {

@@ -13,29 +13,30 @@
 #include "gateway/http/head.h"
 
 /* An unread body up to this size is discarded to keep the connection. */
-#define DISCARD_SIZE_MAX (256u << 10)
+constexpr unsigned DISCARD_SIZE_MAX = 256u << 10;
 
 /* How much of a stream is read before the status is sent, and later at once. */
-#define STREAM_FIRST_SIZE (32u << 10)
-#define STREAM_BLOCK_SIZE (128u << 10)
+constexpr unsigned STREAM_FIRST_SIZE = 32u << 10;
+constexpr unsigned STREAM_BLOCK_SIZE = 128u << 10;
 
 /* A stream up to this size is read whole, so its connection is never cut. That
  * takes no more memory. */
-#define STREAM_WHOLE_SIZE_MAX (STREAM_FIRST_SIZE + STREAM_BLOCK_SIZE)
+constexpr unsigned STREAM_WHOLE_SIZE_MAX =
+    STREAM_FIRST_SIZE + STREAM_BLOCK_SIZE;
 
 /* A few long streams have a larger buffer, which saves system calls and
  * wake-ups. It must still fit into a core's cache, with its source and its copy
  * in the socket. Each piece must be sent within the idle timeout, so only a
  * client that keeps up the rate gets larger pieces. */
-#define WIDE_BLOCK_SIZE      (256u << 10)
-#define WIDE_STREAM_SIZE_MIN (4u << 20)
-#define WIDE_STREAMS_MAX     8u
-#define WIDE_BYTES_PER_MS    10000u
+constexpr unsigned WIDE_BLOCK_SIZE = 256u << 10;
+constexpr unsigned WIDE_STREAM_SIZE_MIN = 4u << 20;
+constexpr unsigned WIDE_STREAMS_MAX = 8;
+constexpr unsigned WIDE_BYTES_PER_MS = 10000;
 
 static _Atomic unsigned n_wide_streams;
 
 /* The buffer of a response that http_write() supplies. */
-#define CHUNKED_BLOCK_SIZE 1024u
+constexpr unsigned CHUNKED_BLOCK_SIZE = 1024;
 
 /* Bytes that have not been consumed yet. */
 struct piece {

@@ -17,11 +17,11 @@
 #include "common/memory/arena.h"
 
 /* The size of a body that is sent with Transfer-Encoding: chunked. */
-#define HTTP_SIZE_UNKNOWN UINT64_MAX
+constexpr uint64_t HTTP_SIZE_UNKNOWN = UINT64_MAX;
 
 /* Limits on the target and headers of a request together. */
-#define HTTP_HEAD_SIZE_MAX (32u << 10)
-#define HTTP_HEADERS_MAX   512u
+constexpr unsigned HTTP_HEAD_SIZE_MAX = 32u << 10;
+constexpr unsigned HTTP_HEADERS_MAX = 512;
 
 /* Why a request must be refused. Its connection is closed afterwards. */
 enum http_flaw {

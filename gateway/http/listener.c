@@ -8,7 +8,7 @@
 #include "common/rpc_address.h"
 
 /* The pause after a failure to accept, such as for lack of descriptors. */
-#define RETRY_MS 50
+constexpr int RETRY_MS = 50;
 
 union address {
     struct sockaddr_storage storage;

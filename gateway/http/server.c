@@ -15,10 +15,10 @@
 
 /* The buffer of a connection, half of which receives input. The library clears
  * it after every request, so a larger one would slow small requests. */
-#define BUFFER_SIZE (128u << 10)
+constexpr unsigned BUFFER_SIZE = 128u << 10;
 
 /* Handlers do not run on this stack. */
-#define THREAD_STACK_SIZE (1u << 20)
+constexpr unsigned THREAD_STACK_SIZE = 1u << 20;
 
 /* A GnuTLS priority string. */
 #define TLS_PRIORITIES "NORMAL:-VERS-TLS1.0:-VERS-TLS1.1"

@@ -9,7 +9,7 @@
 
 /* The memory of a connection with an ordinary request: the
  * buffers for input, output and TLS, two stacks and the arena. */
-#define HTTP_CONNECTION_MEMORY (384u << 10)
+constexpr unsigned HTTP_CONNECTION_MEMORY = 384u << 10;
 
 struct http_server;
 

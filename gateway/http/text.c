@@ -3,7 +3,7 @@
 #include <ctype.h>
 #include <string.h>
 
-#define CAPACITY_MIN 512u
+constexpr unsigned CAPACITY_MIN = 512;
 
 static void grow(struct text *text, size_t needed)
 {

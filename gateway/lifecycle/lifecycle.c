@@ -18,12 +18,14 @@
 #include "gateway/protocol/date.h"
 #include "gateway/protocol/encoding.h"
 
-#define POLL_MS INT64_C(30000)
-#define WAKE_MS 1000
-#define TURN_MS 30000 /* of one bucket, before the others have theirs */
+constexpr int64_t POLL_MS = 30000;
+constexpr int WAKE_MS = 1000;
+
+/* Of one bucket, before the others have theirs. */
+constexpr int TURN_MS = 30000;
 
 /* The bucket's mutex. Those of its keys are hashes. */
-#define MUTEX_SLOT UINT64_C(0x6c696665)
+constexpr uint64_t MUTEX_SLOT = 0x6c696665;
 
 struct lifecycle {
     struct store *store; /* borrowed */

@@ -22,8 +22,8 @@
 #include "gateway/store/key.h"
 
 /* A step ends at the first key after either limit. */
-#define STEP_MS          5000
-#define STEP_EXPIRED_MAX 100u
+constexpr int STEP_MS = 5000;
+constexpr unsigned STEP_EXPIRED_MAX = 100;
 
 /* The entries of one key in the history, which are read newest first. */
 struct versions {

@@ -9,12 +9,12 @@
 #include "gateway/protocol/date.h"
 #include "gateway/protocol/encoding.h"
 
-#define RULES_MAX          1000u
-#define ID_SIZE_MAX        255u
-#define NEWER_VERSIONS_MAX 100u
+constexpr unsigned RULES_MAX = 1000;
+constexpr unsigned ID_SIZE_MAX = 255;
+constexpr unsigned NEWER_VERSIONS_MAX = 100;
 
 /* Leaves room in the annotation for the bucket's other settings. */
-#define PACKED_SIZE_MAX (FS_ANNOTATION_MAX / 2)
+constexpr unsigned PACKED_SIZE_MAX = FS_ANNOTATION_MAX / 2;
 
 #define GREATER    "ObjectSizeGreaterThan"
 #define LESS       "ObjectSizeLessThan"

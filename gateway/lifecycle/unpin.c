@@ -13,9 +13,9 @@
 #include "gateway/protocol/date.h"
 
 /* The pause after a sweep, for each entry that it has read. */
-#define FILE_PAUSE_MS      10
-#define DIRECTORY_PAUSE_MS 100
-#define PAUSE_MS_MAX       (S_PER_DAY * MS_PER_S)
+constexpr int FILE_PAUSE_MS = 10;
+constexpr int DIRECTORY_PAUSE_MS = 100;
+constexpr int64_t PAUSE_MS_MAX = S_PER_DAY * MS_PER_S;
 
 struct pause {
     struct hash_link link; /* by the bucket's inode */

@@ -5,8 +5,8 @@
 #include "gateway/store/annotation.h"
 
 /* The longest default retention. */
-#define BUCKET_LOCK_YEARS_MAX 100u
-#define BUCKET_LOCK_DAYS_MAX  36500u
+constexpr unsigned BUCKET_LOCK_YEARS_MAX = 100;
+constexpr unsigned BUCKET_LOCK_DAYS_MAX = 36500;
 
 /* Enable object lock and versioning in the settings of a new bucket, if the
  * request asks for that. Errors: S3_INVALID_ARGUMENT */

@@ -23,10 +23,10 @@
 #include "gateway/store/content.h"
 
 /* The number of parts to append between two calls of s3_keep_alive(). */
-#define N_PARTS_PER_STEP 256u
+constexpr unsigned N_PARTS_PER_STEP = 256;
 
 /* How often the parts are read while they are being replaced. */
-#define ATTEMPTS_MAX 4u
+constexpr unsigned ATTEMPTS_MAX = 4;
 
 struct completion {
     struct s3_request *request; /* borrowed */

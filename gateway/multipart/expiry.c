@@ -14,14 +14,14 @@
 #include "gateway/bucket/upload_dirs.h"
 #include "gateway/multipart/upload.h"
 
-#define NS_PER_MS INT64_C(1000000)
+constexpr int64_t NS_PER_MS = 1000000;
 
 /* The time between two passes is a quarter of the idle limit, within these. */
-#define PERIOD_MS_MIN INT64_C(250)
-#define PERIOD_MS_MAX INT64_C(3600000)
+constexpr int64_t PERIOD_MS_MIN = 250;
+constexpr int64_t PERIOD_MS_MAX = 3600000;
 
 /* The longest pause while there is no agreed time. */
-#define RETRY_MS_MAX INT64_C(10000)
+constexpr int64_t RETRY_MS_MAX = 10000;
 
 struct upload_expiry {
     const struct store *store; /* borrowed */

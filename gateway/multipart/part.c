@@ -12,7 +12,7 @@
 #include "gateway/store/content.h"
 
 #define NAME_FORMAT "%05u"
-#define NAME_SIZE   11u
+constexpr unsigned NAME_SIZE = 11;
 
 static struct part describe(uint32_t number,
                             const struct fs_info *info,

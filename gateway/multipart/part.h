@@ -8,8 +8,8 @@
 
 #include "gateway/multipart/upload.h"
 
-#define PART_NUMBER_MAX 10000u
-#define PART_SIZE_MIN   (UINT64_C(5) << 20) /* of all but the last */
+constexpr unsigned PART_NUMBER_MAX = 10000;
+constexpr uint64_t PART_SIZE_MIN = UINT64_C(5) << 20; /* of all but the last */
 
 struct part {
     uint32_t number;

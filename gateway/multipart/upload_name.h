@@ -9,9 +9,9 @@
 #include <limits.h>
 #include <stdint.h>
 
-#define UPLOAD_ID_SIZE       16u
-#define UPLOAD_ID_TEXT_SIZE  (2 * UPLOAD_ID_SIZE + 1)
-#define UPLOAD_STEM_SIZE_MAX 110u
+constexpr unsigned UPLOAD_ID_SIZE = 16;
+constexpr unsigned UPLOAD_ID_TEXT_SIZE = 2 * UPLOAD_ID_SIZE + 1;
+constexpr unsigned UPLOAD_STEM_SIZE_MAX = 110;
 
 struct upload_id {
     uint8_t bytes[UPLOAD_ID_SIZE];

@@ -12,7 +12,7 @@
 #include "gateway/protocol/reply.h"
 #include "gateway/store/content.h"
 
-#define PAGE_PARTS_MAX 1000u
+constexpr unsigned PAGE_PARTS_MAX = 1000;
 
 enum attribute {
     ETAG,

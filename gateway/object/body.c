@@ -4,9 +4,9 @@
 #include "gateway/store/content.h"
 
 /* Small enough to stay in the CPU's cache between the digests and the copy. */
-#define PIECE_SIZE_MAX (256u << 10)
+constexpr unsigned PIECE_SIZE_MAX = 256u << 10;
 
-#define EARLY_CHECK_SIZE (16u << 20)
+constexpr unsigned EARLY_CHECK_SIZE = 16u << 20;
 
 /* Save the client a large upload that a quota would refuse. */
 static enum s3_error expect(struct s3_request *request,

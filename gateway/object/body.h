@@ -6,7 +6,7 @@
 #include "gateway/store/put.h"
 
 /* The largest object or part that one request may upload. */
-#define BODY_SIZE_MAX (UINT64_C(5) << 30)
+constexpr uint64_t BODY_SIZE_MAX = UINT64_C(5) << 30;
 
 /* After payload_begin(): pass the whole body to put_write(), and record its MD5
  * and checksum in `put->record`. Of `put`, only `draft` and `record` are used.

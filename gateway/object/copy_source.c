@@ -10,9 +10,9 @@
 #include "gateway/store/content.h"
 
 /* How much is appended between two chances to keep the client waiting. */
-#define SLICE_SIZE (UINT64_C(128) << 20)
+constexpr uint64_t SLICE_SIZE = UINT64_C(128) << 20;
 
-#define DIGEST_BUFFER_SIZE (256u << 10)
+constexpr unsigned DIGEST_BUFFER_SIZE = 256u << 10;
 
 static enum s3_error find_name(struct s3_request *request,
                                struct object_name *ret_name)

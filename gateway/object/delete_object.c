@@ -12,7 +12,7 @@
 #include "gateway/protocol/reply.h"
 #include "gateway/store/delete.h"
 
-#define KEYS_MAX 1000u
+constexpr unsigned KEYS_MAX = 1000;
 
 /* Any of the strings may be NULL. */
 static enum s3_error parse_condition(struct s3_request *request,

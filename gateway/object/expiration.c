@@ -11,7 +11,7 @@
 #include "gateway/store/tree.h"
 
 /* Smaller objects keep their class, unless a rule filters by size. */
-#define TRANSITION_SIZE_MIN (128u << 10)
+constexpr unsigned TRANSITION_SIZE_MIN = 128u << 10;
 
 bool expiration_rule_is_suspended(const Gabion__S3__LifecycleRule *rule)
 {

@@ -6,7 +6,7 @@
 
 #include "gateway/store/object.h"
 
-#define EXPIRATION_NEVER INT64_MAX
+constexpr int64_t EXPIRATION_NEVER = INT64_MAX;
 
 enum expiration_kind {
     EXPIRATION_CURRENT,

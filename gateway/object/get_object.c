@@ -21,7 +21,7 @@
 #define OVERRIDE_PREFIX "response-"
 
 /* The versions that a request tries to read while a mount overwrites them. */
-#define VERSIONS_MAX 4u
+constexpr unsigned VERSIONS_MAX = 4;
 
 /* The bytes of an object that a request selects. */
 struct download {

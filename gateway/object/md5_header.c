@@ -10,7 +10,7 @@
 #include "gateway/store/file_md5.h"
 
 /* The response to a HEAD cannot begin early, and proxies wait 30 s or more. */
-#define READ_TIME_MS 25000
+constexpr int READ_TIME_MS = 25000;
 
 struct tool {
     const char *header;

@@ -6,10 +6,10 @@
 #include "gateway/store/put.h"
 
 /* The limit for user metadata: values, and names without "x-amz-meta-". */
-#define METADATA_USER_SIZE_MAX 2048u
+constexpr unsigned METADATA_USER_SIZE_MAX = 2048;
 
 /* The limit for all stored headers. */
-#define METADATA_SIZE_MAX 8192u
+constexpr unsigned METADATA_SIZE_MAX = 8192;
 
 /* The only algorithm of server-side encryption, and its header. */
 #define METADATA_CIPHER        "AES256"

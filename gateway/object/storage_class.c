@@ -7,8 +7,8 @@
 
 #include "gateway/store/tree.h"
 
-#define FIRST_ARCHIVE 5u
-#define N_CLASSES     7u
+constexpr unsigned FIRST_ARCHIVE = 5;
+constexpr unsigned N_CLASSES = 7;
 
 const char *storage_class_name(uint32_t storage_class)
 {

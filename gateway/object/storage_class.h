@@ -5,7 +5,7 @@
 
 #include "gateway/store/object.h"
 
-#define STORAGE_CLASS_STANDARD 0u
+constexpr unsigned STORAGE_CLASS_STANDARD = 0;
 
 const char *storage_class_name(uint32_t storage_class);
 

@@ -10,8 +10,8 @@
 #include "gateway/protocol/reply.h"
 #include "gateway/protocol/xml_schema.h"
 
-#define KEY_LENGTH_MAX   128u
-#define VALUE_LENGTH_MAX 256u
+constexpr unsigned KEY_LENGTH_MAX = 128;
+constexpr unsigned VALUE_LENGTH_MAX = 256;
 
 #define RESERVED_PREFIX "aws:"
 

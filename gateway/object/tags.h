@@ -10,8 +10,8 @@
 #include "gateway/protocol/xml_reader.h"
 #include "gateway/store/annotation.h"
 
-#define TAGS_PER_OBJECT_MAX 10u
-#define TAGS_PER_BUCKET_MAX 50u
+constexpr unsigned TAGS_PER_OBJECT_MAX = 10;
+constexpr unsigned TAGS_PER_BUCKET_MAX = 50;
 
 struct tags {
     Gabion__S3__Pair **pairs; /* in the request's arena */

@@ -7,7 +7,7 @@
 #include "gateway/http/text.h"
 #include "gateway/protocol/encoding.h"
 
-#define PARAMS_MAX 256u
+constexpr unsigned PARAMS_MAX = 256;
 
 #define VERSION_QUERY "?versionId="
 

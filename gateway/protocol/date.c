@@ -8,7 +8,7 @@
 
 #include "common/timespec.h"
 
-#define DATE_SIZE 32
+constexpr int DATE_SIZE = 32;
 
 char *date_format_http(struct arena *arena, int64_t time_ns)
 {

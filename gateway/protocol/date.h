@@ -5,9 +5,9 @@
 
 #include "common/memory/arena.h"
 
-#define NS_PER_S  INT64_C(1000000000)
-#define MS_PER_S  INT64_C(1000)
-#define S_PER_DAY INT64_C(86400)
+constexpr int64_t NS_PER_S = 1000000000;
+constexpr int64_t MS_PER_S = 1000;
+constexpr int64_t S_PER_DAY = 86400;
 
 /* Format for a header: "Sun, 06 Nov 1994 08:49:37 GMT". */
 char *date_format_http(struct arena *arena, int64_t time_ns);

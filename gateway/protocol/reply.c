@@ -6,7 +6,7 @@
 #include "common/clock.h"
 
 /* Well below the read timeouts of clients and load balancers. */
-#define KEEP_ALIVE_MS 5000
+constexpr int KEEP_ALIVE_MS = 5000;
 
 struct s3_error_detail {
     struct s3_error_detail *next;

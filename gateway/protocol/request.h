@@ -15,10 +15,12 @@
 #include "gateway/protocol/error.h"
 #include "gateway/protocol/operation.h"
 
-#define S3_KEY_SIZE_MAX  1024u
-#define S3_KEY_DEPTH_MAX (S3_KEY_SIZE_MAX / 2) /* directories in a key */
+constexpr unsigned S3_KEY_SIZE_MAX = 1024;
 
-#define S3_SMALL_BODY_SIZE_MAX 4096u
+/* Directories in a key. */
+constexpr unsigned S3_KEY_DEPTH_MAX = S3_KEY_SIZE_MAX / 2;
+
+constexpr unsigned S3_SMALL_BODY_SIZE_MAX = 4096;
 
 /* A query parameter, decoded. */
 struct s3_param {

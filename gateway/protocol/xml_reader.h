@@ -10,9 +10,9 @@
 
 /* Limits of a document. The size allows for 10,000 parts with checksums, and
  * for 1,000 keys of the maximum length. */
-#define XML_SIZE_MAX     (2u << 20)
-#define XML_DEPTH_MAX    16u
-#define XML_ELEMENTS_MAX 65536u
+constexpr unsigned XML_SIZE_MAX = 2u << 20;
+constexpr unsigned XML_DEPTH_MAX = 16;
+constexpr unsigned XML_ELEMENTS_MAX = 65536;
 
 /* An element. Everything is in the arena that was given to xml_parse(). */
 struct xml_node {

@@ -18,7 +18,7 @@
 
 #define XML_STS_NAMESPACE "https://sts.amazonaws.com/doc/2011-06-15/"
 
-#define XML_WRITER_DEPTH_MAX 8u
+constexpr unsigned XML_WRITER_DEPTH_MAX = 8;
 
 struct xml_writer {
     struct text text;

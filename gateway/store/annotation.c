@@ -7,7 +7,7 @@
 
 #include "gateway/store/content.h"
 
-#define FORMAT 1u
+constexpr unsigned FORMAT = 1;
 
 static Gabion__S3__Acl *new_acl(struct arena *arena)
 {

@@ -11,8 +11,8 @@
 #include "gateway/store/key.h"
 #include "gateway/store/tree.h"
 
-#define RESERVED_MODE      0700
-#define RESERVED_PATH_SIZE 64u
+constexpr int RESERVED_MODE = 0700;
+constexpr unsigned RESERVED_PATH_SIZE = 64;
 
 static enum s3_error fail(struct s3_request *request, int rc)
 {

@@ -12,7 +12,7 @@
 #include "gateway/store/tree.h"
 
 /* The result of an attempt whose condition does not hold. */
-#define CHANGE_REFUSED (-EDOM)
+constexpr int CHANGE_REFUSED = -EDOM;
 
 /* The caller of change_run() fills in the first group. Pointers are borrowed.
  */

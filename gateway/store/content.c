@@ -3,7 +3,7 @@
 #include <string.h>
 
 /* Leaves room in an annotation for headers, tags, grants and 10,000 runs. */
-#define PART_CHECKSUMS_SIZE_MAX (FS_ANNOTATION_MAX - (160u << 10))
+constexpr unsigned PART_CHECKSUMS_SIZE_MAX = FS_ANNOTATION_MAX - (160u << 10);
 
 static ProtobufCBinaryData copy_bytes(struct arena *arena,
                                       const uint8_t *data,

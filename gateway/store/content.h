@@ -6,7 +6,7 @@
 #include "gateway/auth/s3_checksum.h"
 #include "gateway/store/annotation.h"
 
-#define CONTENT_PARTS_MAX 10000u
+constexpr unsigned CONTENT_PARTS_MAX = 10000;
 
 /* Record the MD5, which has DIGEST_MD5_SIZE bytes. */
 void content_set_md5(struct arena *arena,

@@ -14,7 +14,7 @@
 #include "gateway/store/md5_cache.h"
 #include "gateway/store/protection.h"
 
-#define PIECE_SIZE (256u << 10)
+constexpr unsigned PIECE_SIZE = 256u << 10;
 
 static bool is_for(const Gabion__S3__FileMd5 *stored,
                    const struct fs_info *info)

@@ -14,7 +14,7 @@
 #include "gateway/store/object.h"
 
 /* The MD5 of a file of up to this size is not stored. */
-#define FILE_MD5_SMALL_SIZE (128u << 10)
+constexpr unsigned FILE_MD5_SMALL_SIZE = 128u << 10;
 
 /* Get the MD5 of a regular file of object_open(), in DIGEST_MD5_SIZE bytes.
  * Reading stops at `deadline_ms` of clock_mono_ms(), but makes some progress.

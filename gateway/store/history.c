@@ -9,8 +9,8 @@
 #include "client/annotation/history_name.h"
 
 /* Most callers want only a few entries after a seek, so pages start small. */
-#define PAGE_FIRST  4u
-#define PAGE_GROWTH 16u
+constexpr unsigned PAGE_FIRST = 4;
+constexpr unsigned PAGE_GROWTH = 16;
 
 struct history_cursor {
     const struct store *store;

@@ -16,10 +16,10 @@
 #include "gateway/auth/users.h"
 #include "gateway/store/change.h"
 
-#define INTENT_MODE   0700
-#define NUMBER_DIGITS 16u
-#define UNIQUE_MASK   0xffffffu
-#define TAIL_LENGTH   (1 + 2 * NUMBER_DIGITS + 6)
+constexpr int INTENT_MODE = 0700;
+constexpr unsigned NUMBER_DIGITS = 16;
+constexpr unsigned UNIQUE_MASK = 0xffffff;
+constexpr unsigned TAIL_LENGTH = 1 + 2 * NUMBER_DIGITS + 6;
 
 static_assert(HISTORY_NAME_PIECE + NUMBER_DIGITS + TAIL_LENGTH <= NAME_MAX,
               "the tail fits the longest name of an entry");

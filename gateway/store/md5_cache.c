@@ -6,7 +6,7 @@
 #include "common/mix64.h"
 #include "common/thread/lock_guard.h"
 
-#define N_ENTRIES (1u << 15)
+constexpr unsigned N_ENTRIES = 1u << 15;
 
 struct md5_cache {
     pthread_mutex_t lock;

@@ -21,7 +21,7 @@
 #include "gateway/store/tree.h"
 
 /* The range of the random part of a version id: a millisecond. */
-#define VERSION_JITTER (1u << 20)
+constexpr unsigned VERSION_JITTER = 1u << 20;
 
 static const Gabion__S3__Content no_content = GABION__S3__CONTENT__INIT;
 

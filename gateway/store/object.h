@@ -7,8 +7,10 @@
 #include "gateway/auth/s3_checksum.h"
 #include "gateway/store/bucket.h"
 
-#define OBJECT_ETAG_SIZE       48u /* quotes, MD5 in hex, "-", a count, NUL */
-#define OBJECT_VERSION_ID_SIZE 17u
+/* Quotes, MD5 in hex, "-", a count, NUL. */
+constexpr unsigned OBJECT_ETAG_SIZE = 48;
+
+constexpr unsigned OBJECT_VERSION_ID_SIZE = 17;
 
 /* The id of the version that is written while versioning is not enabled. */
 #define OBJECT_NULL_VERSION "null"

@@ -7,9 +7,9 @@
 #include "common/hash_table.h"
 #include "common/thread/lock_guard.h"
 
-#define N_SETS  1024u
-#define N_WAYS  4u /* prefixes in a set */
-#define N_PLANS 1024u
+constexpr unsigned N_SETS = 1024;
+constexpr unsigned N_WAYS = 4; /* prefixes in a set */
+constexpr unsigned N_PLANS = 1024;
 
 struct prefix {
     uint64_t hash;

@@ -12,14 +12,14 @@
 #include "client/api/fs_whole.h"
 
 /* A prefix is *busy* once this many files have been written below it. */
-#define PREFIX_LOAD_BUSY 256u
+constexpr unsigned PREFIX_LOAD_BUSY = 256;
 
 /* Its new directories are spread if it has had this many files for each. */
-#define PREFIX_LOAD_FILES 16u
+constexpr unsigned PREFIX_LOAD_FILES = 16;
 
 /* So many others are spread in each bucket, because a program that names its
  * directories by a hash creates them all before it fills any. */
-#define PREFIX_LOAD_ADVANCE 256u
+constexpr unsigned PREFIX_LOAD_ADVANCE = 256;
 
 struct prefix_load;
 

@@ -10,7 +10,7 @@
 #include "gateway/store/object.h"
 
 /* The largest body of a key that ends in a slash. */
-#define PUT_FOLDER_SIZE_MAX 1024u
+constexpr unsigned PUT_FOLDER_SIZE_MAX = 1024;
 
 /* The caller fills in all but the last two members. Pointers are borrowed. */
 struct put {

@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-#define N_NAMES 3u
+constexpr unsigned N_NAMES = 3;
 
 static const char *const mode_names[N_NAMES] = {
     [FS_RETENTION_GOVERNANCE] = "GOVERNANCE",

@@ -24,7 +24,7 @@
 #define STORE_RESERVED_NAME ".gabion-s3"
 
 /* How often a change is attempted while other clients' changes defeat it. */
-#define STORE_ATTEMPTS_MAX 100u
+constexpr unsigned STORE_ATTEMPTS_MAX = 100;
 
 struct store {
     struct client *client; /* borrowed */

@@ -18,7 +18,7 @@
 
 #include "client/api/fs_whole.h"
 
-#define TREE_DIRECTORY_MODE 0755
+constexpr int TREE_DIRECTORY_MODE = 0755;
 
 struct tree {
     struct client *client; /* borrowed */

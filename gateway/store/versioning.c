@@ -10,7 +10,7 @@
 #include "gateway/store/intent.h"
 #include "gateway/store/retention.h"
 
-#define MARKER_MODE 0600
+constexpr int MARKER_MODE = 0600;
 
 static bool is_enabled(const struct change *change)
 {

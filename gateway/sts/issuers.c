@@ -15,11 +15,11 @@
 
 #include "gateway/http/text.h"
 
-#define FETCH_TIMEOUT_MS 5000L
-#define PATIENCE_MS      1000 /* for a fetch, with a token of a known key */
-#define RETRY_MS         5000
-#define FRESH_MS         (INT64_C(10) * 60 * 1000)
-#define USABLE_MS        (INT64_C(24) * 3600 * 1000)
+constexpr long FETCH_TIMEOUT_MS = 5000;
+constexpr int PATIENCE_MS = 1000; /* for a fetch, with a token of a known key */
+constexpr int RETRY_MS = 5000;
+constexpr int64_t FRESH_MS = INT64_C(10) * 60 * 1000;
+constexpr int64_t USABLE_MS = INT64_C(24) * 3600 * 1000;
 
 struct issuer {
     struct issuer *next;

@@ -17,10 +17,10 @@
 #include "gateway/protocol/reply.h"
 #include "gateway/sts/issuers.h"
 
-#define PARAMS_MAX         64u
-#define ROLE_SIZE_MAX      2048u
-#define DURATION_S_MIN     900u
-#define DURATION_S_DEFAULT 3600u
+constexpr unsigned PARAMS_MAX = 64;
+constexpr unsigned ROLE_SIZE_MAX = 2048;
+constexpr unsigned DURATION_S_MIN = 900;
+constexpr unsigned DURATION_S_DEFAULT = 3600;
 
 /* --------------------------------------------------------------- parameters */
 

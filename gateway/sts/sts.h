@@ -5,7 +5,7 @@
 
 #include "gateway/protocol/request.h"
 
-#define STS_BODY_SIZE_MAX (64u << 10)
+constexpr unsigned STS_BODY_SIZE_MAX = 64u << 10;
 
 /* The parameters of a request, in its arena. */
 struct sts_call {

@@ -11,12 +11,12 @@
 #include "gateway/access/wildcard.h"
 #include "gateway/http/text.h"
 
-#define KEYS_MAX     32u
-#define RSA_BITS_MIN 2048u
-#define RSA_BITS_MAX 8192u
+constexpr unsigned KEYS_MAX = 32;
+constexpr unsigned RSA_BITS_MIN = 2048;
+constexpr unsigned RSA_BITS_MAX = 8192;
 
 /* How far the issuer's clock may be ahead. */
-#define LEEWAY_S 60
+constexpr int LEEWAY_S = 60;
 
 struct web_token {
     cjose_jws_t *jws;      /* owned */

@@ -10,10 +10,10 @@
 #include "common/err.h"
 #include "common/memory/arena.h"
 
-#define WEB_TOKEN_SIZE_MAX 20000u /* as in Amazon's STS */
+constexpr unsigned WEB_TOKEN_SIZE_MAX = 20000; /* as in Amazon's STS */
 
 /* Of a key set as it is given. web_token_compact_keys() has a lower limit. */
-#define WEB_TOKEN_KEYS_SIZE_MAX (256u << 10)
+constexpr unsigned WEB_TOKEN_KEYS_SIZE_MAX = 256u << 10;
 
 struct web_token;
 

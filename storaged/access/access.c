@@ -17,7 +17,7 @@
 #include "storaged/access/throttle.h"
 #include "storaged/state/map_tracker.h"
 
-#define REFUSALS_PERIOD_MS 1000
+constexpr int REFUSALS_PERIOD_MS = 1000;
 
 /* Any other value, known or not, admits only nodes. */
 static bool admits_admins(enum rpc_callers callers)

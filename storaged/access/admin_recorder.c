@@ -12,10 +12,10 @@
 #include "common/thread/worker.h"
 #include "storaged/state/map_tracker.h"
 
-#define WAITING_MAX 64u
-#define CALL_MS     3000
-#define RETRY_MS    1000
-#define PAUSE_MS    200 /* between calls, for the new map to arrive */
+constexpr unsigned WAITING_MAX = 64;
+constexpr int CALL_MS = 3000;
+constexpr int RETRY_MS = 1000;
+constexpr int PAUSE_MS = 200; /* between calls, for the new map to arrive */
 
 struct admin_recorder {
     struct rpc_client *rpc;   /* borrowed */

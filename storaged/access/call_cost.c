@@ -13,7 +13,7 @@
 #include "proto/usage.pb-c.h"
 
 /* A request to verify a block has no length, so it costs a typical one. */
-#define VERIFY_BYTES (256u << 10)
+constexpr unsigned VERIFY_BYTES = 256u << 10;
 
 /* Count the bytes of inline data, which is stored in the shard. */
 static uint64_t count_inline(const Gabion__CommitWrites *writes)

@@ -14,7 +14,7 @@
 #include "common/thread/lock_guard.h"
 
 /* Twice the number of clients that a cluster can have. */
-#define ENTRIES_MAX 4096u
+constexpr unsigned ENTRIES_MAX = 4096;
 
 struct callers {
     pthread_mutex_t lock;          /* guards what follows */

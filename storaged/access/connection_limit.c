@@ -21,12 +21,12 @@
 #include "common/rpc/express/express_accept.h"
 #include "common/rpc/grpc/rpc_accept.h"
 
-#define LOG_PERIOD_MS 1000
+constexpr int LOG_PERIOD_MS = 1000;
 
 /* TCP probes a connection after IDLE_S, and closes it if a probe or data stays
  * unacknowledged for REPLY_S. */
-#define IDLE_S  60
-#define REPLY_S 5
+constexpr int IDLE_S = 60;
+constexpr int REPLY_S = 5;
 
 struct connection {
     struct in6_addr host; /* IPv4 is mapped; 0: not an IP address */

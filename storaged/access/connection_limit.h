@@ -12,11 +12,11 @@
 #include "common/err.h"
 
 /* Upper limits regardless of RLIMIT_NOFILE. A mount uses two connections. */
-#define CONNECTION_LIMIT_TOTAL    16384u
-#define CONNECTION_LIMIT_PER_HOST 1024u
+constexpr unsigned CONNECTION_LIMIT_TOTAL = 16384;
+constexpr unsigned CONNECTION_LIMIT_PER_HOST = 1024;
 
 /* A closed connection may still count against the limits for this long. */
-#define CONNECTION_LIMIT_SWEEP_MS 100
+constexpr int CONNECTION_LIMIT_SWEEP_MS = 100;
 
 /* Like accept4(2) on a non-blocking `listener`: return the descriptor of the
  * next connection that is within the limits. The caller owns it and releases it

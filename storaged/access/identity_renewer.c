@@ -16,7 +16,7 @@
 
 #define NAME "identity.pem"
 
-#define POLL_MS 2000 /* how often the files are checked */
+constexpr int POLL_MS = 2000; /* how often the files are checked */
 
 /* Indexes of the two identity files. */
 enum {

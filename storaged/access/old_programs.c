@@ -6,7 +6,7 @@
 #include "common/log.h"
 #include "common/rpc/rpc_caller.h"
 
-#define LOG_PERIOD_MS 10000
+constexpr int LOG_PERIOD_MS = 10000;
 
 #define REMEDY "stop it, upgrade Gabion on its machine, and start it again"
 

@@ -11,7 +11,7 @@
 #include "common/token_bucket.h"
 #include "storaged/access/call_cost.h"
 
-#define MS_NS 1000000
+constexpr int MS_NS = 1000000;
 
 /* The rate limit state of one client. */
 struct account {

@@ -19,13 +19,13 @@
  * the cluster would later have to move the block to its assigned node. A
  * rate-limited mount waits ten seconds for a node that lags behind the
  * others. */
-#define THROTTLE_MS       400
-#define THROTTLE_WRITE_MS 8000
+constexpr int THROTTLE_MS = 400;
+constexpr int THROTTLE_WRITE_MS = 8000;
 
 /* Maximum number of held calls, per client and in total. The server accepts 256
  * concurrent calls per method. */
-#define THROTTLE_CLIENT_MAX 64u
-#define THROTTLE_HELD_MAX   192u
+constexpr unsigned THROTTLE_CLIENT_MAX = 64;
+constexpr unsigned THROTTLE_HELD_MAX = 192;
 
 struct throttle;
 

@@ -23,10 +23,10 @@
 #include "storaged/meta/shard/copy_fetch.h"
 
 /* Generous, because a node creates its copies one at a time. */
-#define COPY_TIMEOUT_MS 600000
+constexpr int COPY_TIMEOUT_MS = 600000;
 
-#define ATTEMPTS      3 /* a node may lose a copy that it has begun */
-#define PACK_ATTEMPTS 2
+constexpr int ATTEMPTS = 3; /* a node may lose a copy that it has begun */
+constexpr int PACK_ATTEMPTS = 2;
 
 /* The download of one shard's database. */
 struct shard_job {

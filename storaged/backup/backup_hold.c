@@ -8,8 +8,8 @@
 #include "common/random.h"
 #include "common/thread/worker.h"
 
-#define OPEN_MS  60000
-#define RENEW_MS 5000
+constexpr int OPEN_MS = 60000;
+constexpr int RENEW_MS = 5000;
 
 struct backup_hold {
     const struct backup *backup; /* borrowed */

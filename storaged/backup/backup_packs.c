@@ -16,20 +16,20 @@
 #include "storaged/meta/db/meta_slots.h"
 #include "storaged/meta/query/meta_read_rewrite.h"
 
-#define TIMEOUT_MS 10000
-#define HEDGE_MS   200
+constexpr int TIMEOUT_MS = 10000;
+constexpr int HEDGE_MS = 200;
 
 /* The write-ahead log is merged into the database beyond this. */
-#define WAL_PAGES_MAX 8192u
+constexpr unsigned WAL_PAGES_MAX = 8192;
 
 /* After this many timeouts in a row, no further pack is tried. */
-#define TIMEOUTS_MAX 6u
+constexpr unsigned TIMEOUTS_MAX = 6;
 
 /* Pieces per transaction. */
-#define PORTION 1024u
+constexpr unsigned PORTION = 1024;
 
 /* Pieces within this many bytes of an object are read together. */
-#define SPAN_MAX (1u << 20)
+constexpr unsigned SPAN_MAX = 1u << 20;
 
 struct backup_packs {
     struct rpc_client *rpc;              /* borrowed */

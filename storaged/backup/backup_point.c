@@ -7,7 +7,7 @@
 #include "common/log.h"
 #include "proto/stubs.pb-c.h"
 
-#define CALL_MS 4000
+constexpr int CALL_MS = 4000;
 
 struct point {
     struct shard_calls calls;

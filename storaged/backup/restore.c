@@ -31,10 +31,10 @@
 
 /* The version of the new map exceeds the newest one known here by more changes
  * than the other nodes can have seen. */
-#define VERSION_GAP ((uint64_t)1 << 20)
+constexpr uint64_t VERSION_GAP = (uint64_t)1 << 20;
 
 /* The terms of the new replicas exceed those of any replica that is left. */
-#define TERM ((uint64_t)1 << 40)
+constexpr uint64_t TERM = (uint64_t)1 << 40;
 
 /* In the data directory: a Gabion__RestoreRecord. */
 #define RECORD "restored"

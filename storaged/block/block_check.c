@@ -14,10 +14,10 @@
 
 /* The blocks of one long read begin within this many bytes. A request may have
  * to wait for them, 20 ms on a hard disk. */
-#define RUN_SIZE (4u << 20)
+constexpr unsigned RUN_SIZE = 4u << 20;
 
 /* The kernel may cut a longer prefetch to the disk's readahead size. */
-#define PREFETCH_SIZE (128u << 10)
+constexpr unsigned PREFETCH_SIZE = 128u << 10;
 
 /* Neighbouring blocks of one segment. */
 struct run {

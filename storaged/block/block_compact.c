@@ -23,20 +23,20 @@
 #include "storaged/block/index_tx.h"
 
 /* One step begins no further read beyond these limits. */
-#define STEP_SIZE (8u << 20)
-#define STEP_ROWS 1024u
-#define STEP_MS   100
+constexpr unsigned STEP_SIZE = 8u << 20;
+constexpr unsigned STEP_ROWS = 1024;
+constexpr int STEP_MS = 100;
 
 /* Compaction chooses among this many segments that are worth it. */
-#define CHOICES_MAX 64u
+constexpr unsigned CHOICES_MAX = 64;
 
 /* A segment is compacted if it occupies twice the size of its live records plus
  * WASTE_MIN, or if they fill less than 1/LIVE_PART of a full segment. While
  * less than 1/SHORT_PART of the disk is free, and at rest, it need waste only
  * that part of their size. */
-#define WASTE_MIN  (256u << 10)
-#define LIVE_PART  16u
-#define SHORT_PART 12u
+constexpr unsigned WASTE_MIN = 256u << 10;
+constexpr unsigned LIVE_PART = 16;
+constexpr unsigned SHORT_PART = 12;
 
 enum need {
     NEED_ROUTINE,

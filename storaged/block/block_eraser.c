@@ -14,18 +14,18 @@
 
 /* Limits of one step. Zeroing part of a page counts as a seek unless another
  * such page is within NEAR_SIZE. */
-#define STEP_RANGES   1024u
-#define STEP_SEGMENTS 16u
-#define STEP_SEEKS    16u
-#define STEP_MS       100
-#define NEAR_SIZE     (256u << 10)
+constexpr unsigned STEP_RANGES = 1024;
+constexpr unsigned STEP_SEGMENTS = 16;
+constexpr unsigned STEP_SEEKS = 16;
+constexpr int STEP_MS = 100;
+constexpr unsigned NEAR_SIZE = 256u << 10;
 
-#define RETRY_MS 5000
-#define STOP_MS  3000
+constexpr int RETRY_MS = 5000;
+constexpr int STOP_MS = 3000;
 
 /* An active segment without live blocks is replaced if its tombstones, and the
  * pages that they share with erased records, take this much space. */
-#define EMPTY_ACTIVE_MAX (1u << 20)
+constexpr unsigned EMPTY_ACTIVE_MAX = 1u << 20;
 
 struct batch {
     struct dead_range ranges[STEP_RANGES]; /* in the order of their places */

@@ -5,7 +5,7 @@
 #include "storaged/block/block_state.h"
 
 /* Segments that one call examines. */
-#define SEGMENTS_PER_CHECK 1024u
+constexpr unsigned SEGMENTS_PER_CHECK = 1024;
 
 int block_store_check_files(struct block_store *store, struct errmsg *msg)
 {

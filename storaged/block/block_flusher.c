@@ -11,36 +11,36 @@
 #include "storaged/block/index_tx.h"
 
 /* Pending rows are indexed after this time, or when there are this many. */
-#define FLUSH_MS   200
-#define FLUSH_ROWS 1024u
+constexpr int FLUSH_MS = 200;
+constexpr unsigned FLUSH_ROWS = 1024;
 
 /* Delay after a failure, which usually means a full disk. */
-#define RETRY_MS 1000
+constexpr int RETRY_MS = 1000;
 
 /* Changes that no client syncs are synced after this time. An index that does
  * not cover the whole log is written again after the same time. */
-#define SYNC_MS 10000
+constexpr int SYNC_MS = 10000;
 
 /* The index is synced when it covers this many more bytes. That limits what
  * recovery must scan after a power failure. */
-#define INDEX_SYNC_SIZE (256u << 20)
+constexpr unsigned INDEX_SYNC_SIZE = 256u << 20;
 
 /* The index is shrunk this long after a deletion or the start, with this pause
  * between the steps. */
-#define SHRINK_MS       5000
-#define SHRINK_PAUSE_MS 50
+constexpr int SHRINK_MS = 5000;
+constexpr int SHRINK_PAUSE_MS = 50;
 
 /* The index is synced when more is set aside, but at most this often. */
-#define ASIDE_SYNC_MS 2000
+constexpr int ASIDE_SYNC_MS = 2000;
 
 /* The index's write-ahead log gets at most this fraction of the free space. */
-#define WAL_DIVISOR 16u
+constexpr unsigned WAL_DIVISOR = 16;
 
 /* Open runs are checked for expiry at this interval. */
-#define RUNS_MS 1000
+constexpr int RUNS_MS = 1000;
 
 /* Delay while there is no work. */
-#define IDLE_MS 3600000
+constexpr int IDLE_MS = 3600000;
 
 void block_flusher_notify(struct block_store *store,
                           size_t n_rows,

@@ -24,22 +24,22 @@
 #include "storaged/sql/schema_check.h"
 
 /* Kept in PRAGMA user_version. */
-#define FORMAT 2
+constexpr int FORMAT = 2;
 
 /* An index up to this size gets a full integrity check at every start. */
-#define SMALL_SIZE (4 << 20)
+constexpr int SMALL_SIZE = 4 << 20;
 
 /* block_index_shrink() keeps free pages of this share of the content, and a log
  * of twice the size at which it is checkpointed. It rebuilds an index of an
  * earlier release, which cannot shrink in steps, once its content is this
  * small. */
-#define SLACK_PERCENT    25u
-#define WAL_SIZE         (UINT64_C(500) * PAGE_BYTES)
-#define WAL_SIZE_MIN     (UINT64_C(64) * PAGE_BYTES)
-#define REBUILD_SIZE_MAX (32u << 20)
+constexpr unsigned SLACK_PERCENT = 25;
+constexpr uint64_t WAL_SIZE = UINT64_C(500) * PAGE_BYTES;
+constexpr uint64_t WAL_SIZE_MIN = UINT64_C(64) * PAGE_BYTES;
+constexpr unsigned REBUILD_SIZE_MAX = 32u << 20;
 
-#define BUSY_MS    5000
-#define PATH_LIMIT 4096
+constexpr int BUSY_MS = 5000;
+constexpr int PATH_LIMIT = 4096;
 
 static const char schema[] =
     "CREATE TABLE block(key BLOB PRIMARY KEY, place INTEGER NOT NULL,"

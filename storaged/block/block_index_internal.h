@@ -8,7 +8,7 @@
 
 #include "storaged/block/block_index.h"
 
-#define INDEX_KEY_SIZE 24
+constexpr int INDEX_KEY_SIZE = 24;
 
 /* The columns that index_read_row() expects. */
 #define INDEX_COLUMNS "key,place,length,damaged"

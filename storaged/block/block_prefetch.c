@@ -6,14 +6,14 @@
 
 /* Segments are read in aligned windows. All gets in a window share one seek,
  * whatever their order. */
-#define WINDOW_SIZE        (4u << 20)
-#define SHARED_WINDOW_SIZE (2u << 20)
+constexpr unsigned WINDOW_SIZE = 4u << 20;
+constexpr unsigned SHARED_WINDOW_SIZE = 2u << 20;
 
 /* A window has at most this many times the block's length. */
-#define LENGTH_FACTOR 32u
+constexpr unsigned LENGTH_FACTOR = 32;
 
 /* The kernel cuts one call to the device's largest request. */
-#define CALL_SIZE (512u << 10)
+constexpr unsigned CALL_SIZE = 512u << 10;
 
 void block_prefetch(struct block_store *store,
                     const struct block_key *key,

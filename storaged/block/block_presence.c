@@ -8,7 +8,7 @@
 #include "storaged/block/index_tx.h"
 
 /* Rows per index query. */
-#define ROWS 128u
+constexpr unsigned ROWS = 128;
 
 /* An iteration over the stored blocks of one object. */
 struct walk {

@@ -9,7 +9,7 @@
 #include "storaged/state/bad_sector.h"
 
 /* A record may meet a bad sector in its run, and then at the end of the log. */
-#define APPEND_ATTEMPTS 3
+constexpr int APPEND_ATTEMPTS = 3;
 
 enum put_kind {
     PUT_BUFFERED,

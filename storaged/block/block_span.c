@@ -10,10 +10,10 @@
 #include "storaged/block/dead_range.h"
 #include "storaged/block/direct_buf.h"
 
-#define SPAN_SIZE_MAX (DIRECT_BUF_SIZE - DIRECT_ALIGN)
+constexpr unsigned SPAN_SIZE_MAX = DIRECT_BUF_SIZE - DIRECT_ALIGN;
 
 /* A span includes gaps of up to this many bytes. */
-#define GAP_MAX (64u << 10)
+constexpr unsigned GAP_MAX = 64u << 10;
 
 static uint32_t end_of(const struct index_row *row)
 {

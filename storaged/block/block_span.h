@@ -9,7 +9,7 @@
 #include "common/err.h"
 #include "storaged/block/block_index.h"
 
-#define BLOCK_SPAN_ROWS_MAX 32u
+constexpr unsigned BLOCK_SPAN_ROWS_MAX = 32;
 
 struct block_span {
     struct index_row rows[BLOCK_SPAN_ROWS_MAX]; /* in place order */

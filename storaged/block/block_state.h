@@ -38,14 +38,14 @@
 
 /* The index variables that hold the instance after a clean close, and from the
  * time it was opened. */
-#define VAR_CLOSED UINT32_MAX
-#define VAR_OPENED (UINT32_MAX - 1)
+constexpr uint32_t VAR_CLOSED = UINT32_MAX;
+constexpr uint32_t VAR_OPENED = UINT32_MAX - 1;
 
 /* The first of those that hold what is set aside, one for each shard. */
-#define VAR_ASIDE (VAR_OPENED - SHARDS_MAX)
+constexpr uint32_t VAR_ASIDE = VAR_OPENED - SHARDS_MAX;
 
 /* Size of the table of blocks for which a warning has been logged. */
-#define REPORTED_SLOTS 1024u
+constexpr unsigned REPORTED_SLOTS = 1024;
 
 /* Lock order: placement_lock; the eraser's lock; index_lock; totals_lock or the
  * lock of `sync`; the locks of flusher, set, pending, erase_tracker and space.

@@ -132,7 +132,7 @@ bool block_store_is_sync_due(const struct block_store *store);
  *
  * Errors: -EINVAL more than BLOCK_STORE_DELETE_MAX objects; -EIO, -ENOSPC,
  *         -ENOMEM some blocks may remain, and the caller should retry */
-#define BLOCK_STORE_DELETE_MAX 4096u
+constexpr unsigned BLOCK_STORE_DELETE_MAX = 4096;
 MUST_CHECK int block_store_delete_objects(struct block_store *store,
                                           const struct object_id *objects,
                                           size_t n_objects,

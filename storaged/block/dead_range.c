@@ -6,8 +6,8 @@
 
 /* These two are part of the format. A filesystem with larger pages zeroes what
  * it cannot deallocate. */
-#define PAGE             4096u
-#define LARGE_LENGTH_MIN (4 * PAGE)
+constexpr unsigned PAGE = 4096;
+constexpr unsigned LARGE_LENGTH_MIN = 4 * PAGE;
 
 static uint32_t page_floor(uint32_t offset)
 {

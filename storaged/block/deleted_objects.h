@@ -9,7 +9,7 @@
 
 #include "storaged/block/block_store.h"
 
-#define DELETED_OBJECTS_SLOTS 2048u
+constexpr unsigned DELETED_OBJECTS_SLOTS = 2048;
 
 /* Zeroed at first, except for the lock. All fields are private. */
 struct deleted_objects {

@@ -7,12 +7,12 @@
 
 /* A probe takes a hard disk at least one rotation. A single slow one may only
  * have waited for other work. */
-#define SLOW_PROBE_MS   8
-#define SLOW_PROBES_MIN 2u
+constexpr int SLOW_PROBE_MS = 8;
+constexpr unsigned SLOW_PROBES_MIN = 2;
 
 /* A shard waits for all nodes. The window of another node must not count as a
  * pause, or the nodes would delay each portion of a long series in turns. */
-#define PAUSE_MS (2 * (int64_t)DELETION_WINDOW_MS)
+constexpr int64_t PAUSE_MS = 2 * (int64_t)DELETION_WINDOW_MS;
 
 struct deletion_window *deletion_window_of(struct block_store *store)
 {

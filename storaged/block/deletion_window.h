@@ -11,10 +11,10 @@
 
 #include <stdint.h>
 
-#define DELETION_WINDOW_MS 2000
+constexpr int DELETION_WINDOW_MS = 2000;
 
 /* With less space than this, writers wait for it, and freeing it is urgent. */
-#define DELETION_URGENT_SIZE (256u << 20)
+constexpr unsigned DELETION_URGENT_SIZE = 256u << 20;
 
 struct block_store;
 

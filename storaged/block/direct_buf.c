@@ -6,9 +6,9 @@
 #include "common/clock.h"
 #include "common/thread/lock_guard.h"
 
-#define ARENA_SIZE     (64 * (size_t)DIRECT_BUF_SIZE)
-#define HUGE_PAGE_SIZE (2u << 20)
-#define IDLE_MS        2000
+constexpr size_t ARENA_SIZE = 64 * (size_t)DIRECT_BUF_SIZE;
+constexpr unsigned HUGE_PAGE_SIZE = 2u << 20;
+constexpr int IDLE_MS = 2000;
 
 /* Static, because gRPC may release a buffer after its store was closed. */
 static struct {

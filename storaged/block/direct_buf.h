@@ -7,10 +7,10 @@
 #include "storaged/block/segment/record.h"
 
 /* Alignment of the memory, offset and size of a direct transfer. */
-#define DIRECT_ALIGN 4096u
+constexpr unsigned DIRECT_ALIGN = 4096;
 
 /* The largest record at any offset. */
-#define DIRECT_BUF_SIZE (RECORD_PAYLOAD_MAX + 2 * DIRECT_ALIGN)
+constexpr unsigned DIRECT_BUF_SIZE = RECORD_PAYLOAD_MAX + 2 * DIRECT_ALIGN;
 
 static inline uint32_t direct_align(uint32_t size)
 {

@@ -14,21 +14,21 @@
 #include "storaged/block/direct_buf.h"
 
 /* Only streams have blocks of this length. */
-#define LENGTH_MIN (512u << 10)
+constexpr unsigned LENGTH_MIN = 512u << 10;
 
 /* A fast write exceeds what a SATA link carries, even into a drive's cache. It
  * allows for slow writes of CREDIT_NS in all, and a new attempt for TRIAL_NS.
  */
-#define FAST_BYTES_PER_US 620
-#define CREDIT_NS         200000000
-#define TRIAL_NS          12000000
+constexpr int FAST_BYTES_PER_US = 620;
+constexpr int CREDIT_NS = 200000000;
+constexpr int TRIAL_NS = 12000000;
 
 /* If all of those took this long, the disk no longer counts as fast. */
-#define SEEK_NS 8000000
+constexpr int SEEK_NS = 8000000;
 
 /* A pause lasts this many times as long as the fastest of the slow writes. */
-#define PAUSE_FACTOR 200
-#define PAUSE_MS_MAX 60000
+constexpr int PAUSE_FACTOR = 200;
+constexpr int PAUSE_MS_MAX = 60000;
 
 /* A segment gets both direct and buffered writes. They must share no page, and
  * the filesystem must keep them from running at the same time. */

@@ -6,13 +6,13 @@
 
 #include "common/thread/lock_guard.h"
 
-#define MS INT64_C(1000000)
+constexpr int64_t MS = 1000000;
 
 /* A class counts as active for this long after it has used the disk. */
-#define ACTIVE_NS (250 * MS)
+constexpr int64_t ACTIVE_NS = 250 * MS;
 
 /* For this long after that, further requests are to be expected. */
-#define RECENT_NS (2000 * MS)
+constexpr int64_t RECENT_NS = 2000 * MS;
 
 static const int64_t share_percent[DISK_WORK_KINDS] = {
     [DISK_REPAIR] = 80,

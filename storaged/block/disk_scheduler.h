@@ -24,7 +24,7 @@ enum disk_work {
 };
 
 /* The longest pause, so that a stalled turn does not stop its class. */
-#define DISK_PAUSE_MS_MAX 1000
+constexpr int DISK_PAUSE_MS_MAX = 1000;
 
 /* All fields are private. Times are those of `clock_ns`. */
 struct disk_scheduler {

@@ -12,7 +12,7 @@
 #include "storaged/state/bad_sector.h"
 
 /* The run of a stamp to which no index has been attached. */
-#define RUN_ANY UINT64_MAX
+constexpr uint64_t RUN_ANY = UINT64_MAX;
 
 /* The stamp has the first N_STAMPED of these, in little-endian order. */
 enum variable {

@@ -5,24 +5,24 @@
 #include <sys/param.h>
 
 /* A smaller record creates no entry, and a smaller object is not large. */
-#define RECORD_SIZE_MIN (16u << 10)
-#define OBJECT_SIZE_MIN (512u << 10)
+constexpr unsigned RECORD_SIZE_MIN = 16u << 10;
+constexpr unsigned OBJECT_SIZE_MIN = 512u << 10;
 
 /* An object that begins with a full block may well be large. */
-#define FULL_SIZE (256u << 10)
+constexpr unsigned FULL_SIZE = 256u << 10;
 
 /* Objects with such blocks within this time are written together. At most
  * GUESSES_MAX of them have a run before they prove large. */
-#define TOGETHER_MS 50
-#define GUESSES_MAX 8u
+constexpr int TOGETHER_MS = 50;
+constexpr unsigned GUESSES_MAX = 8;
 
 /* A hard disk transfers this much in the time of five seeks. */
-#define RUN_SIZE_MAX (8u << 20)
+constexpr unsigned RUN_SIZE_MAX = 8u << 20;
 
 /* The index cannot cover the log beyond an open run, so these times limit
  * what a restart scans. */
-#define IDLE_MS    3000
-#define AGE_MS_MAX 20000
+constexpr int IDLE_MS = 3000;
+constexpr int AGE_MS_MAX = 20000;
 
 static void forget(struct object_runs *runs, struct object_run *run)
 {

@@ -14,7 +14,7 @@
 
 #include "common/object_id.h"
 
-#define OBJECT_RUNS_MAX 256u
+constexpr unsigned OBJECT_RUNS_MAX = 256;
 
 /* An object that is being written, and its run. */
 struct object_run {

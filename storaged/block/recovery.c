@@ -18,7 +18,7 @@
 #include "storaged/state/bad_sector.h"
 
 /* More failed reads in one segment are a fault of the whole disk. */
-#define EXAMINED_READS_MAX 64u
+constexpr unsigned EXAMINED_READS_MAX = 64;
 
 struct recovery {
     struct block_store *store; /* borrowed */

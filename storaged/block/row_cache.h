@@ -13,10 +13,10 @@
 #include "common/err.h"
 #include "storaged/block/block_index.h"
 
-#define ROW_CACHE_LOCKS 64u
+constexpr unsigned ROW_CACHE_LOCKS = 64;
 
 /* Enough for the blocks that a page cache holds. */
-#define ROW_CACHE_SLOTS (1u << 20)
+constexpr unsigned ROW_CACHE_SLOTS = 1u << 20;
 
 struct row_slot {
     uint64_t place;  /* 0: empty */

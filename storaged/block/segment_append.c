@@ -50,10 +50,10 @@
 #include "storaged/block/segment_set_internal.h"
 
 /* Writeback of a run or of the log's end starts after this many bytes. */
-#define WRITEBACK_SIZE (4u << 20)
+constexpr unsigned WRITEBACK_SIZE = 4u << 20;
 
 /* Room in a run for starting a new page after a sync or writeback. */
-#define PADDING_SIZE (5 * DIRECT_ALIGN)
+constexpr unsigned PADDING_SIZE = 5 * DIRECT_ALIGN;
 
 static bool is_old_locked(const struct segment_set *set,
                           const struct segment *segment)

@@ -27,14 +27,14 @@
 
 /* A run expires once this many segments follow its own, because a restart would
  * scan them all. */
-#define LAG_SEGMENTS_MAX 4u
+constexpr unsigned LAG_SEGMENTS_MAX = 4;
 
 /* Only so many last segments can have records in progress or unsynced ones, so
  * recovery verifies no others without an index. */
-#define RECENT_SEGMENTS (2 * (size_t)LAG_SEGMENTS_MAX)
+constexpr size_t RECENT_SEGMENTS = 2 * (size_t)LAG_SEGMENTS_MAX;
 
 /* Further ranges are left to the next sync. */
-#define WRITEBACKS_MAX 128u
+constexpr unsigned WRITEBACKS_MAX = 128;
 
 /* The bytes from..end-1 of a segment, which are due for writeback. */
 struct writeback_range {

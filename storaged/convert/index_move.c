@@ -14,7 +14,7 @@
 #include "storaged/sql/page_seal.h"
 
 /* A move leaves at least this part of the metadata's filesystem free. */
-#define FREE_PART 10u
+constexpr unsigned FREE_PART = 10;
 
 struct paths {
     char blocks[PATH_MAX];

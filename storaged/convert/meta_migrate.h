@@ -17,8 +17,8 @@
 #include "common/feature.h"
 #include "storaged/meta/db/meta_db.h"
 
-#define META_FORMAT_BASE 9
-#define META_FORMAT_MAX  (META_FORMAT_BASE + (int)FEATURE_LEVEL_MAX)
+constexpr int META_FORMAT_BASE = 9;
+constexpr int META_FORMAT_MAX = META_FORMAT_BASE + (int)FEATURE_LEVEL_MAX;
 
 /* Migrate the database to `feature_level`, inside a transaction of
  * meta_db_begin(), unless it is at that level or a higher one. Then take the

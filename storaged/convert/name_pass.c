@@ -8,7 +8,7 @@
 #include "proto/wire.h"
 
 /* How often the locked entries of a page are checked again. */
-#define CHECKS_MAX 64u
+constexpr unsigned CHECKS_MAX = 64;
 
 enum entry_state {
     ENTRY_UNCHECKED,

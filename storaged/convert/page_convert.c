@@ -13,10 +13,10 @@
 #include "storaged/sql/schema_check.h"
 #include "storaged/state/bad_sector.h"
 
-#define CACHE_KIB 16384u
+constexpr unsigned CACHE_KIB = 16384;
 
 /* The last format of shard databases that releases without checksums open. */
-#define SHARD_FORMAT_UNCHECKED 9
+constexpr int SHARD_FORMAT_UNCHECKED = 9;
 
 static int open_unchecked(const char *path, struct meta_sql *ret_sql)
 {

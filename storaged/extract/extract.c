@@ -19,7 +19,7 @@
 #include "storaged/state/superblock.h"
 
 /* Effectively unlimited, because all reads are local. */
-#define READ_TIMEOUT_MS 3600000
+constexpr int READ_TIMEOUT_MS = 3600000;
 
 struct extract {
     const struct extract_options *options; /* borrowed */

@@ -15,7 +15,7 @@
 #include "storaged/sql/redo_log.h"
 #include "storaged/state/bad_sector.h"
 
-#define BUF_SIZE (1u << 20)
+constexpr unsigned BUF_SIZE = 1u << 20;
 
 /* Read up to BUF_SIZE bytes. An unreadable sector becomes zeros, which the
  * checksums of the copy reveal. The disk is not probed, because that writes. */

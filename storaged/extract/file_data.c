@@ -11,11 +11,11 @@
 #include "storaged/meta/query/meta_read.h"
 
 /* Extents that are read at once. */
-#define EXTENTS 1024u
+constexpr unsigned EXTENTS = 1024;
 
 /* An unreadable range is bisected down to this size or, if blocks are damaged
  * rather than missing, down to one checksum unit. */
-#define PIECE_MIN 65536u
+constexpr unsigned PIECE_MIN = 65536;
 
 /* A range of an object, and where it goes. */
 struct piece {

@@ -19,7 +19,7 @@ struct file_data {
     uint64_t snapshot;     /* to read; 0: the live files */
 };
 
-#define FILE_DATA_STEP (4u << 20)
+constexpr unsigned FILE_DATA_STEP = 4u << 20;
 
 /* The result of copying one file. */
 struct file_outcome {

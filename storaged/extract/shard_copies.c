@@ -21,7 +21,7 @@
 #include "storaged/sql/page_seal.h"
 #include "storaged/sql/page_vfs.h"
 
-#define STATE_COMMITTED 2u /* as in TxnReply */
+constexpr unsigned STATE_COMMITTED = 2; /* as in TxnReply */
 
 /* -------------------------------------------------------------------- applying
  */

@@ -15,7 +15,7 @@
 #include "storaged/meta/query/meta_read.h"
 #include "storaged/meta/query/meta_read_find.h"
 
-#define ENTRIES 1024u /* of a directory that are read at once */
+constexpr unsigned ENTRIES = 1024; /* of a directory that are read at once */
 
 #define LOST_FOUND "/lost+found"
 

@@ -17,30 +17,30 @@
 #include "storaged/state/disk_probe.h"
 #include "storaged/state/state_file.h"
 
-#define PROBE_PERIOD_MS 2000
+constexpr int PROBE_PERIOD_MS = 2000;
 
 /* A probe interrupts a hard disk's streams with three seeks and a flush. It
  * waits for up to PROBE_DELAY_MS_MAX while the store transfers STREAMING_SIZE
  * between two checks. */
-#define PROBE_DELAY_MS_MAX 8000
-#define STREAMING_SIZE     (1u << 20)
+constexpr int PROBE_DELAY_MS_MAX = 8000;
+constexpr unsigned STREAMING_SIZE = 1u << 20;
 
 /* A store that a full disk has stopped is reopened once so much is free. */
-#define ROOM_MIN ((uint64_t)16 << 20)
+constexpr uint64_t ROOM_MIN = (uint64_t)16 << 20;
 
 /* A state file above SMALL_FILE_SIZE grows with the cluster. While its
  * attributes stay the same, it is read so rarely that a check reads CHECK_SIZE
  * on average. */
-#define SMALL_FILE_SIZE (64 << 10)
-#define CHECK_SIZE      4096
+constexpr int SMALL_FILE_SIZE = 64 << 10;
+constexpr int CHECK_SIZE = 4096;
 
 /* Entries that keep their inode while the node runs. The first N_DISKS may each
  * be on a disk of their own. */
 static const char *const fixed_names[] = { ".",    "blocks",
                                            "meta", "blocks/segments",
                                            "lock", "founded" };
-#define N_FIXED (sizeof fixed_names / sizeof *fixed_names)
-#define N_DISKS DATA_WATCH_DISKS_MAX
+constexpr size_t N_FIXED = sizeof fixed_names / sizeof *fixed_names;
+constexpr unsigned N_DISKS = DATA_WATCH_DISKS_MAX;
 
 static uint64_t formation_version(const ProtobufCMessage *message)
 {
@@ -63,7 +63,7 @@ static const struct {
     { "formation", &gabion__formation__descriptor, formation_version },
     { "map", &gabion__cluster_map__descriptor, map_version },
 };
-#define N_STATE_FILES (sizeof state_files / sizeof *state_files)
+constexpr size_t N_STATE_FILES = sizeof state_files / sizeof *state_files;
 
 struct inode {
     bool exists;

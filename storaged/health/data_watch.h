@@ -8,7 +8,7 @@
 #include "storaged/health/disk_meter.h"
 #include "storaged/state/superblock.h"
 
-#define DATA_WATCH_DISKS_MAX 3u
+constexpr unsigned DATA_WATCH_DISKS_MAX = 3;
 
 enum data_fault {
     DATA_FAULT_NONE,

@@ -16,14 +16,14 @@
 #include "common/config/mountpoint_line.h"
 #include "common/object/disk_class.h"
 
-#define SECTOR_SIZE    512
-#define PROBE_REQUESTS 3 /* a write, a flush and a read */
-#define STACK_MAX      8 /* devices on top of each other */
-#define BACKLOG_MS_MAX 10000
+constexpr int SECTOR_SIZE = 512;
+constexpr int PROBE_REQUESTS = 3; /* a write, a flush and a read */
+constexpr int STACK_MAX = 8;      /* devices on top of each other */
+constexpr int BACKLOG_MS_MAX = 10000;
 
 /* The bytes that count as one request where only bytes are known. */
-#define GUESSED_READ_SIZE  4096
-#define GUESSED_WRITE_SIZE 262144
+constexpr int GUESSED_READ_SIZE = 4096;
+constexpr int GUESSED_WRITE_SIZE = 262144;
 
 enum { /* in a device's "stat" */
     READS = 0,

@@ -6,7 +6,7 @@
 
 #include "common/thread/worker.h"
 
-#define CHECK_PERIOD_MS 1000
+constexpr int CHECK_PERIOD_MS = 1000;
 
 struct disk_monitor {
     struct disk_monitor_config config;

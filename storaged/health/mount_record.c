@@ -13,9 +13,9 @@
 #include "common/text/path.h"
 #include "storaged/state/data_dir.h"
 
-#define DATA_KEY      "data = "
-#define MOUNT_KEY     "mount_point = "
-#define LINE_MAX_SIZE (PATH_MAX + sizeof MOUNT_KEY)
+#define DATA_KEY  "data = "
+#define MOUNT_KEY "mount_point = "
+constexpr size_t LINE_MAX_SIZE = PATH_MAX + sizeof MOUNT_KEY;
 
 struct content {
     char data[PATH_MAX];

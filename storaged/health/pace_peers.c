@@ -12,15 +12,16 @@
 #include "common/sorted.h"
 #include "proto/services.pb-c.h"
 
-#define DISK_QUERY_MS 500
-#define LINK_QUERY_MS 3000 /* it may queue behind much data */
-#define ECHO_MS       1200
+constexpr int DISK_QUERY_MS = 500;
+constexpr int LINK_QUERY_MS = 3000; /* it may queue behind much data */
+constexpr int ECHO_MS = 1200;
 
 /* A link fails its test after so many slow echoes, over at least this time. */
-#define TEST_ECHOES 3u
-#define TEST_MS     1800
+constexpr unsigned TEST_ECHOES = 3;
+constexpr int TEST_MS = 1800;
 
-#define SENT_BYTES_FIELD 8 /* in /proc/net/dev; the received ones are first */
+/* In /proc/net/dev; the received ones are first. */
+constexpr int SENT_BYTES_FIELD = 8;
 
 /* ----------------------------------------------------------------- choosing */
 

@@ -11,7 +11,7 @@
 #include "proto/block.pb-c.h"
 #include "storaged/health/pace_rules.h"
 
-#define PACE_PEERS_MAX 5u
+constexpr unsigned PACE_PEERS_MAX = 5;
 
 /* The caller zeroes it and sets the fields up to `request`. All pointers are
  * borrowed. */

@@ -9,34 +9,37 @@
 
 #include "common/thread/backoff.h"
 
-#define SEEK_MS           8.0
-#define DISK_BYTES_PER_MS 200e3
+constexpr double SEEK_MS = 8.0;
+constexpr double DISK_BYTES_PER_MS = 200e3;
 
 /* By these factors a part becomes an outlier, and stays one. */
-#define DISK_FACTOR    3.0
-#define LINK_FACTOR    4.0
-#define STAYING_FACTOR 2.0
+constexpr double DISK_FACTOR = 3.0;
+constexpr double LINK_FACTOR = 4.0;
+constexpr double STAYING_FACTOR = 2.0;
 
-#define EXCESS_MS 1400.0 /* more than a drive needs to flush its cache */
-#define SLACK_MS  50.0   /* for requests that complete in the next sample */
+/* More than a drive needs to flush its cache. */
+constexpr double EXCESS_MS = 1400.0;
+
+/* For requests that complete in the next sample. */
+constexpr double SLACK_MS = 50.0;
 
 /* A disk that is this busy and slow is tested, until it passes. */
-#define TEST_BUSY_MS  100.0
-#define TEST_SLOWNESS 1.5
-#define TEST_REST_MS  6000
-#define TESTS_FAILED  3u
+constexpr double TEST_BUSY_MS = 100.0;
+constexpr double TEST_SLOWNESS = 1.5;
+constexpr int TEST_REST_MS = 6000;
+constexpr unsigned TESTS_FAILED = 3;
 
-#define HOLD_MS_MIN 6000
-#define HOLD_MS_MAX 300000
-#define RELAPSE_MS  30000
+constexpr int HOLD_MS_MIN = 6000;
+constexpr int HOLD_MS_MAX = 300000;
+constexpr int RELAPSE_MS = 30000;
 
 /* An echo takes 9 ms at 1 Gbit/s, and 84 ms at 100 Mbit/s. The windows of TCP
  * and HTTP/2 also need round trips to open, in each direction. */
-#define ECHO_SOUND_MS    40.0
-#define ECHO_ROUND_TRIPS 20
+constexpr double ECHO_SOUND_MS = 40.0;
+constexpr int ECHO_ROUND_TRIPS = 20;
 
 /* More than a link of 100 Mbit/s carries in both directions together. */
-#define BUSY_BYTES_PER_MS 40e3
+constexpr double BUSY_BYTES_PER_MS = 40e3;
 
 double pace_rules_work_ms(double n_requests, double bytes)
 {

@@ -6,10 +6,10 @@
 #include <stdint.h>
 
 /* The figure of other nodes when none has reported one. */
-#define PACE_UNKNOWN (-1.0)
+constexpr double PACE_UNKNOWN = -1.0;
 
 /* A link is tested with echoes of this size. */
-#define PACE_ECHO_SIZE (512u << 10)
+constexpr unsigned PACE_ECHO_SIZE = 512u << 10;
 
 struct disk_sample {
     double busy_ms; /* with I/O in progress */

@@ -18,26 +18,26 @@
 #include "proto/stubs.pb-c.h"
 #include "storaged/health/pace_peers.h"
 
-#define SAMPLE_MS 500
+constexpr int SAMPLE_MS = 500;
 
 /* A part is avoided at once, but reported only after this time, so that a
  * single stall of a disk raises no alarm. */
-#define ALARM_MS 8000
+constexpr int ALARM_MS = 8000;
 
 /* A neighbour's report ends if it runs, but has not repeated it for so long. */
-#define REPORT_MS 10000
+constexpr int REPORT_MS = 10000;
 
 /* The rest after a test of the link. If the link is slow, or all links are, a
  * multiple of the duration of the test is added. */
-#define LINK_REST_MS     2000
-#define LINK_REST_FACTOR 3
+constexpr int LINK_REST_MS = 2000;
+constexpr int LINK_REST_FACTOR = 3;
 
 /* From these ages on, `echo_ms` is measured again on request, and is void. */
-#define ECHO_STALE_MS 5000
-#define ECHO_VOID_MS  30000
+constexpr int ECHO_STALE_MS = 5000;
+constexpr int ECHO_VOID_MS = 30000;
 
 /* A slow link stays so for this long while its tests fail. */
-#define VERDICT_MS 60000
+constexpr int VERDICT_MS = 60000;
 
 /* In place of the path of a disk, also in GaugeRequest.slow_disk. */
 #define LINK_NAME "(link)"

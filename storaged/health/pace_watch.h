@@ -12,8 +12,8 @@
 #include "storaged/health/data_watch.h"
 #include "storaged/state/map_tracker.h"
 
-#define PACE_WATCH_PARTS_MAX 8u
-#define PACE_WATCH_PATH_SIZE 256
+constexpr unsigned PACE_WATCH_PARTS_MAX = 8;
+constexpr int PACE_WATCH_PATH_SIZE = 256;
 
 struct pace_watch;
 

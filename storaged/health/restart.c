@@ -15,11 +15,11 @@
 
 #define VARIABLE "GABION_RESTART"
 
-#define DELAY_MIN_MS 1000
-#define DELAY_MAX_MS ((int64_t)24 * 3600 * 1000)
+constexpr int DELAY_MIN_MS = 1000;
+constexpr int64_t DELAY_MAX_MS = (int64_t)24 * 3600 * 1000;
 
 /* A run that has lasted so long resets the delay. */
-#define STABLE_MS ((int64_t)600 * 1000)
+constexpr int64_t STABLE_MS = (int64_t)600 * 1000;
 
 struct restart restart_inherit(void)
 {

@@ -23,12 +23,12 @@
 #include "storaged/state/superblock.h"
 
 /* The pause between rounds doubles while nothing changes. */
-#define BACKOFF_MIN_MS 20
-#define BACKOFF_MAX_MS 1280
-#define LARGE_PAUSE_MS 200 /* the least in a large cluster */
+constexpr int BACKOFF_MIN_MS = 20;
+constexpr int BACKOFF_MAX_MS = 1280;
+constexpr int LARGE_PAUSE_MS = 200; /* the least in a large cluster */
 
-#define REMIND_MS 30000 /* how often the missing nodes are logged */
-#define NAMES_MAX 200   /* bytes of their ids in a line */
+constexpr int REMIND_MS = 30000; /* how often the missing nodes are logged */
+constexpr int NAMES_MAX = 200;   /* bytes of their ids in a line */
 
 struct formation {
     char *dir; /* owned */

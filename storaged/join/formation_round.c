@@ -8,13 +8,13 @@
 #include "common/clock.h"
 #include "proto/stubs.pb-c.h"
 
-#define CALL_MS  2000
-#define SLICE_MS 50 /* how often a round checks for a stop */
+constexpr int CALL_MS = 2000;
+constexpr int SLICE_MS = 50; /* how often a round checks for a stop */
 
 /* In a large cluster: the calls of a round, and how long a reply stays recent.
  */
-#define CALLS_MAX 256u
-#define RECENT_MS 60000
+constexpr unsigned CALLS_MAX = 256;
+constexpr int RECENT_MS = 60000;
 
 /* While its parent fails, a node also tries one other node in each round. */
 static void select_parent(struct formation_round *round)

@@ -24,10 +24,12 @@
 #include "storaged/join/join_log.h"
 #include "storaged/state/map_tracker.h"
 
-#define CALL_MS            5000
-#define STOP_GRACE_MS      1000
-#define REFUSALS_PERIOD_MS 1000
-#define JOINS_MAX          64u /* that wait; their callers are not authenticated */
+constexpr int CALL_MS = 5000;
+constexpr int STOP_GRACE_MS = 1000;
+constexpr int REFUSALS_PERIOD_MS = 1000;
+
+/* That wait; their callers are not authenticated. */
+constexpr unsigned JOINS_MAX = 64;
 
 struct registrar {
     struct authority *authority; /* owned */

@@ -10,7 +10,7 @@
 #include "common/feature.h"
 #include "common/log.h"
 
-#define CALL_MS 5000
+constexpr int CALL_MS = 5000;
 
 static bool is_registered(const struct announce *announce,
                           const struct cluster_map *map)

@@ -13,11 +13,11 @@
 #include "common/thread/worker.h"
 #include "proto/stubs.pb-c.h"
 
-#define PERIOD_MS 1000
-#define CALL_MS   1000
+constexpr int PERIOD_MS = 1000;
+constexpr int CALL_MS = 1000;
 
 /* A node with more faulty paths than this is the cause, and has noticed it. */
-#define REPORTS_MAX 64u
+constexpr unsigned REPORTS_MAX = 64;
 
 struct bad_link {
     uint32_t node;

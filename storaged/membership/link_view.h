@@ -15,7 +15,7 @@
 
 /* A link counts as faulty for this long after the last sign of that, so that
  * leadership does not follow a flapping link. */
-#define LINK_VIEW_HOLD_MS 10000
+constexpr int LINK_VIEW_HOLD_MS = 10000;
 
 struct link_view;
 

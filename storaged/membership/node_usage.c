@@ -4,7 +4,7 @@
 
 #include "cluster/calls/routes.h"
 
-#define CALL_MS 2000
+constexpr int CALL_MS = 2000;
 
 /* Returns 0 if the node leads the shard and reports that all its blocks are on
  * the nodes that this map assigns. Errors: as node_usage_check_placed() */

@@ -11,17 +11,17 @@
 #include "common/thread/worker.h"
 #include "proto/stubs.pb-c.h"
 
-#define PERIOD_MS 2000
-#define CALL_MS   2000
+constexpr int PERIOD_MS = 2000;
+constexpr int CALL_MS = 2000;
 
 /* All nodes may search for a leader at once, so each search is brief. A node
  * stays with a replica that knows no leader for up to so many rounds. */
-#define SEARCH_MS      500
-#define PATIENT_ROUNDS 3u
+constexpr int SEARCH_MS = 500;
+constexpr unsigned PATIENT_ROUNDS = 3;
 
 /* A node that is down checks nothing, so its predecessor also checks its
  * successor, up to so many in a row. */
-#define CHECKS_MAX 32u
+constexpr unsigned CHECKS_MAX = 32;
 
 struct node_watch {
     struct node_watch_config config;

@@ -10,12 +10,12 @@
 #include "storaged/membership/group_step.h"
 #include "storaged/raft/log/raft_members.h"
 
-#define IDLE_MS 1000 /* poll interval */
-#define BUSY_MS 20   /* after a step */
-#define WAIT_MS 200  /* when a step is not possible now */
+constexpr int IDLE_MS = 1000; /* poll interval */
+constexpr int BUSY_MS = 20;   /* after a step */
+constexpr int WAIT_MS = 200;  /* when a step is not possible now */
 
 /* A member that lags by more entries does not keep up. */
-#define LAG_MAX 256u
+constexpr unsigned LAG_MAX = 256;
 
 struct reconciler {
     struct reconciler_config config;

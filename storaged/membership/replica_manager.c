@@ -13,12 +13,14 @@
 #include "common/thread/worker.h"
 #include "storaged/raft/log/raft_members.h"
 
-#define IDLE_MS  5000 /* poll interval, if no new map wakes the thread */
-#define RETRY_MS 500
-#define REST_MS  20
-#define CALL_MS  1000
+/* Poll interval, if no new map wakes the thread. */
+constexpr int IDLE_MS = 5000;
 
-#define RECLAIM_MS 3000
+constexpr int RETRY_MS = 500;
+constexpr int REST_MS = 20;
+constexpr int CALL_MS = 1000;
+
+constexpr int RECLAIM_MS = 3000;
 
 struct replica_manager {
     struct replica_manager_config config;

@@ -5,8 +5,8 @@
 
 #include "common/clock.h"
 
-#define CALL_DEADLINE_MS 2000
-#define STOP_CHECK_MS    100
+constexpr int CALL_DEADLINE_MS = 2000;
+constexpr int STOP_CHECK_MS = 100;
 
 struct round {
     const struct replica_poll *poll; /* borrowed */

@@ -8,7 +8,7 @@
 #include "common/err.h"
 #include "common/rpc/rpc_client.h"
 
-#define REPLICA_POLL_MAX 15u /* replicas of a shard */
+constexpr unsigned REPLICA_POLL_MAX = 15; /* replicas of a shard */
 
 /* The replicas that the cluster map lists for a shard. */
 struct replica_set {

@@ -5,15 +5,15 @@
 
 /* The most that may remain of the pressure. A smaller gain could be noise, and
  * the slots might move back. */
-#define PRESSURE_LEFT 0.8
+constexpr double PRESSURE_LEFT = 0.8;
 
 /* The cost of a step is the highest pressure afterwards. Moved inodes add to it
  * with the first weight, and uneven numbers of slots break ties. */
-#define MOVED_WEIGHT  0.125
-#define UNEVEN_WEIGHT 1e-9
+constexpr double MOVED_WEIGHT = 0.125;
+constexpr double UNEVEN_WEIGHT = 1e-9;
 
 /* Less than this fraction of `excess` is few inodes. */
-#define FEW_DIVISOR 128u
+constexpr unsigned FEW_DIVISOR = 128;
 
 struct step {
     unsigned first; /* the slots that move, as indexes of `search.slots` */

@@ -11,9 +11,9 @@
 #include "common/thread/backoff.h"
 #include "proto/stubs.pb-c.h"
 
-#define RETRY_FOR_MS   1000
-#define RETRY_PAUSE_MS 100
-#define LOG_PERIOD_MS  60000
+constexpr int RETRY_FOR_MS = 1000;
+constexpr int RETRY_PAUSE_MS = 100;
+constexpr int LOG_PERIOD_MS = 60000;
 
 /* Bit i of a mask stands for the replica at place i of the map's list. */
 struct ballot {

@@ -8,10 +8,10 @@
 #include "common/array.h"
 
 /* What a buffer costs besides its bytes: its header, alignment and malloc's. */
-#define BUF_OVERHEAD 160u
+constexpr unsigned BUF_OVERHEAD = 160;
 
 /* An array of this many entries is not worth shrinking. */
-#define CAPACITY_MIN 64u
+constexpr unsigned CAPACITY_MIN = 64;
 
 void entry_list_init(struct entry_list *list, uint64_t first)
 {

@@ -24,10 +24,10 @@
 
 /* libraft sends at most 32 entries ahead of a follower's acknowledgement. Half
  * of them may wait here while the other half is in flight. */
-#define BATCH_ENTRIES_MAX 16u
+constexpr unsigned BATCH_ENTRIES_MAX = 16;
 
 /* Beyond this size, batching saves little beside the cost of the bytes. */
-#define BATCH_BYTES_MAX (256u << 10)
+constexpr unsigned BATCH_BYTES_MAX = 256u << 10;
 
 /* The follower's slot. A new follower gets the empty slot that has been unused
  * for longest. Returns NULL if there is none. */

@@ -46,14 +46,14 @@
 
 #include "storaged/raft/raft_group_internal.h"
 
-#define ELECTION_MS   500u
-#define HEARTBEAT_MS  50u
-#define INSTALL_MS    1000u
-#define MESSAGE_BYTES (1u << 20)
+constexpr unsigned ELECTION_MS = 500;
+constexpr unsigned HEARTBEAT_MS = 50;
+constexpr unsigned INSTALL_MS = 1000;
+constexpr unsigned MESSAGE_BYTES = 1u << 20;
 
 /* After so many terms without a leader, each doubles the election timeout. */
-#define PROMPT_TERMS        3u
-#define ELECTION_FACTOR_MAX 8u
+constexpr unsigned PROMPT_TERMS = 3;
+constexpr unsigned ELECTION_FACTOR_MAX = 8;
 
 int group_enter(struct raft_group *group, uint64_t now_ms)
 {

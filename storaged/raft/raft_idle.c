@@ -3,7 +3,7 @@
 #include <sys/param.h>
 
 /* Periods without activity after which a group is idle. */
-#define QUIET_PERIODS 3u
+constexpr unsigned QUIET_PERIODS = 3;
 
 void raft_idle_init(struct raft_idle *idle,
                     uint64_t heartbeat_ms,

@@ -18,7 +18,7 @@
 
 #include "proto/raft.pb-c.h"
 
-#define RAFT_IDLE_BEATS 8u
+constexpr unsigned RAFT_IDLE_BEATS = 8;
 
 /* The state of one replica. All fields are private. */
 struct raft_idle {

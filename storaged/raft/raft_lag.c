@@ -13,10 +13,10 @@
 #include "storaged/raft/raft_group_internal.h"
 
 /* Long enough for a follower whose disk is busy with the copy. */
-#define UNRESPONSIVE_MS 30000u
+constexpr unsigned UNRESPONSIVE_MS = 30000;
 
 /* A follower counts as behind after one to two such periods. */
-#define MARK_MS 5000u
+constexpr unsigned MARK_MS = 5000;
 
 static struct lagging_follower *find_laggard(struct raft_group *group,
                                              uint64_t replica)

@@ -16,19 +16,19 @@
 #include "storaged/raft/raft_node_internal.h"
 
 /* A follower needs old entries only if it becomes the leader. */
-#define LEADER_WEIGHT 8u
+constexpr unsigned LEADER_WEIGHT = 8;
 
 /* How long the raft thread waits for the log thread, to read an entry. */
-#define LOAD_WAIT_MS 20
+constexpr int LOAD_WAIT_MS = 20;
 
 /* A group is quiet if it commits less than this in a period. An entry counts at
  * least as a page, as it does in the state machine's database. */
-#define QUIET_BYTES (256u << 10)
-#define ENTRY_BYTES 4096u
+constexpr unsigned QUIET_BYTES = 256u << 10;
+constexpr unsigned ENTRY_BYTES = 4096;
 
 /* A smaller log is not worth a snapshot. */
-#define TRIM_BYTES_MIN   (64u << 10)
-#define TRIM_ENTRIES_MIN 512u
+constexpr unsigned TRIM_BYTES_MIN = 64u << 10;
+constexpr unsigned TRIM_ENTRIES_MIN = 512;
 
 /* ---------------------------------------------------------- applied entries */
 

@@ -13,9 +13,9 @@
 #include "storaged/raft/log/raft_members.h"
 #include "storaged/raft/log/raft_types.h"
 
-#define RAFT_MESSAGE_ENTRIES_MAX 1024u
-#define RAFT_FRAME_MESSAGES_MAX  4096u
-#define RAFT_NUMBER_MAX          ((uint64_t)INT64_MAX) /* terms, indexes */
+constexpr unsigned RAFT_MESSAGE_ENTRIES_MAX = 1024;
+constexpr unsigned RAFT_FRAME_MESSAGES_MAX = 4096;
+constexpr uint64_t RAFT_NUMBER_MAX = (uint64_t)INT64_MAX; /* terms, indexes */
 
 /* The sending replica, and the sources of the message bodies. */
 struct raft_sender {

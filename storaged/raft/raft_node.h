@@ -30,13 +30,13 @@
 #include "storaged/raft/log/raft_types.h"
 #include "storaged/raft/raft_group.h"
 
-#define RAFT_NODE_ELECTION_MS  500
-#define RAFT_NODE_HEARTBEAT_MS 125
-#define RAFT_NODE_RESTART_MS   5000
-#define RAFT_NODE_FRAME_BYTES  (4u << 20)
-#define RAFT_NODE_TRAILING     8192
-#define RAFT_NODE_MEMORY       (16u << 20)
-#define RAFT_NODE_QUIET_MS     10000
+constexpr int RAFT_NODE_ELECTION_MS = 500;
+constexpr int RAFT_NODE_HEARTBEAT_MS = 125;
+constexpr int RAFT_NODE_RESTART_MS = 5000;
+constexpr unsigned RAFT_NODE_FRAME_BYTES = 4u << 20;
+constexpr int RAFT_NODE_TRAILING = 8192;
+constexpr unsigned RAFT_NODE_MEMORY = 16u << 20;
+constexpr int RAFT_NODE_QUIET_MS = 10000;
 
 struct raft_node;
 

@@ -6,7 +6,7 @@
 #include "common/log.h"
 #include "storaged/raft/raft_group_internal.h"
 
-#define COMPLAINT_PERIOD_MS 60000
+constexpr int COMPLAINT_PERIOD_MS = 60000;
 
 /* The term of the entry or snapshot at `index`; 0 if unknown. */
 static uint64_t known_term(const struct raft_group *group, uint64_t index)

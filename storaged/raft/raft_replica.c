@@ -13,10 +13,10 @@
 #include "storaged/raft/raft_node_internal.h"
 #include "storaged/sql/page_scrub.h"
 
-#define TRAILING_BYTES      (16u << 20)
-#define RETAINED_BYTES      ((uint64_t)2 << 30)
-#define BATCH_MS            20u
-#define COMPLAINT_PERIOD_MS 60000
+constexpr unsigned TRAILING_BYTES = 16u << 20;
+constexpr uint64_t RETAINED_BYTES = (uint64_t)2 << 30;
+constexpr unsigned BATCH_MS = 20;
+constexpr int COMPLAINT_PERIOD_MS = 60000;
 
 struct node_replica *node_find(struct raft_node *node, uint32_t group)
 {

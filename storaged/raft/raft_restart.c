@@ -10,10 +10,10 @@
 #include "common/thread/lock_guard.h"
 #include "storaged/raft/raft_node_internal.h"
 
-#define COMPLAINT_PERIOD_MS 60000
+constexpr int COMPLAINT_PERIOD_MS = 60000;
 
 /* A state machine that repairs itself is polled this often per restart_ms. */
-#define REPAIR_POLLS 5u
+constexpr unsigned REPAIR_POLLS = 5;
 
 /* ------------------------------------------------------------------- loading
  */

@@ -14,7 +14,7 @@
 #include "storaged/raft/raft_message.h"
 #include "storaged/raft/raft_node_internal.h"
 
-#define COMPLAINT_PERIOD_MS 60000
+constexpr int COMPLAINT_PERIOD_MS = 60000;
 
 /* ---------------------------------------------------------------- the peers
  */
@@ -102,7 +102,7 @@ static void send_all(struct raft_node *node)
 
 /* A leader sends heartbeats more often. An older hint could lead in a circle.
  */
-#define HEARD_MS 3000
+constexpr int HEARD_MS = 3000;
 
 /* If the map lists only replicas that cannot run or cannot install a snapshot,
  * as on full disks, callers have no other way to find the leader. */

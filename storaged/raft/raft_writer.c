@@ -7,10 +7,10 @@
 #include "storaged/raft/raft_node_internal.h"
 
 /* Between two steps of shrinking the log, which delay commits. */
-#define SHRINK_PAUSE_MS 100
+constexpr int SHRINK_PAUSE_MS = 100;
 
 /* How long a turn may be in the redo log only. */
-#define FLUSH_DELAY_MS 10000
+constexpr int FLUSH_DELAY_MS = 10000;
 
 /* ------------------------------------------------------------------ gathering
  */

@@ -16,10 +16,10 @@
 
 /* A preferred leader that lags by more entries is left to catch up first:
  * nothing can be submitted while leadership is handed over. */
-#define LAG_MAX 256u
+constexpr unsigned LAG_MAX = 256;
 
 /* Short, because a client waits for a resignation. */
-#define RETRY_MS 100
+constexpr int RETRY_MS = 100;
 
 /* A request to transfer a shard's leadership for lack of space. */
 struct resignation {

@@ -17,19 +17,19 @@
 #include "common/err.h"
 #include "storaged/raft/raft_node.h"
 
-#define LEADER_BALANCE_PERIOD_MS 1000
+constexpr int LEADER_BALANCE_PERIOD_MS = 1000;
 
 /* Free space that a node needs to take over from a leader whose disk is full
  * (SPACE_MIN), and to regain leadership as the preferred replica
  * (SPACE_RETURN). The second is larger, so that leadership does not flap when a
  * disk is nearly full. */
-#define LEADER_BALANCE_SPACE_MIN    ((uint64_t)1 << 20)
-#define LEADER_BALANCE_SPACE_RETURN ((uint64_t)4 << 20)
+constexpr uint64_t LEADER_BALANCE_SPACE_MIN = (uint64_t)1 << 20;
+constexpr uint64_t LEADER_BALANCE_SPACE_RETURN = (uint64_t)4 << 20;
 
 /* RESIGN_MS: how long to wait for a transfer caused by lack of space.
  * REFUSE_MS: how long to cache the result that too few replicas have space. */
-#define LEADER_BALANCE_RESIGN_MS 5000
-#define LEADER_BALANCE_REFUSE_MS 5000
+constexpr int LEADER_BALANCE_RESIGN_MS = 5000;
+constexpr int LEADER_BALANCE_REFUSE_MS = 5000;
 
 struct leader_balance;
 struct link_view;

@@ -19,12 +19,12 @@
 #include "storaged/replicas/metadata_bootstrap.h"
 #include "storaged/replicas/metadata_internal.h"
 
-#define APPLIERS      2u
-#define INSTALLERS    1u
-#define CHECKPOINTERS 1u
+constexpr unsigned APPLIERS = 2;
+constexpr unsigned INSTALLERS = 1;
+constexpr unsigned CHECKPOINTERS = 1;
 
 /* How long a shutdown waits for leadership transfers. */
-#define RESIGN_MS 500
+constexpr int RESIGN_MS = 500;
 
 /* ------------------------------------------------------------------ wiring */
 

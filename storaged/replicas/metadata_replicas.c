@@ -13,9 +13,9 @@
 #include "storaged/sql/meta_create.h"
 
 /* Between attempts to fetch a copy. */
-#define FETCH_PAUSE_MS 500
+constexpr int FETCH_PAUSE_MS = 500;
 
-#define LOG_PERIOD_MS 10000
+constexpr int LOG_PERIOD_MS = 10000;
 
 /* ------------------------------------------------------------------- copies */
 

@@ -15,8 +15,8 @@
 #include "common/log.h"
 #include "storaged/replicas/metadata_internal.h"
 
-#define CALL_MS       1000
-#define LOG_PERIOD_MS 60000
+constexpr int CALL_MS = 1000;
+constexpr int LOG_PERIOD_MS = 60000;
 
 static bool has_old_replica(const struct metadata *metadata)
 {

@@ -19,13 +19,13 @@
 #include "storaged/sql/page_scrub.h"
 
 /* Far above any term that the other replicas can have reached. */
-#define TERM_LEAP ((uint64_t)1 << 20)
+constexpr uint64_t TERM_LEAP = (uint64_t)1 << 20;
 
 /* Below feature level 1 all counters advance by one amount, which the 41 bits
  * of inode numbers limit: a gap that exceeds what the lost end of a log has
  * used, and a random distance that sets this recovery apart from others. */
-#define LEAP_GAP    ((uint64_t)1 << 32)
-#define LEAP_RANDOM ((uint64_t)1 << 36)
+constexpr uint64_t LEAP_GAP = (uint64_t)1 << 32;
+constexpr uint64_t LEAP_RANDOM = (uint64_t)1 << 36;
 
 /* ------------------------------------------------------------------ markers */
 

@@ -5,7 +5,7 @@
 #include "storaged/scrub/deletion_guard.h"
 #include "storaged/scrub/object_query.h"
 
-#define BLOCK_BATCH_MAX 512u
+constexpr unsigned BLOCK_BATCH_MAX = 512;
 
 /* The caller sets the map and the blocks. */
 struct block_batch {

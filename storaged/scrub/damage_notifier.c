@@ -11,12 +11,12 @@
 #include "common/thread/worker.h"
 #include "storaged/scrub/block_batch.h"
 
-#define PAUSE_MS 200
-#define RETRY_MS 1000
+constexpr int PAUSE_MS = 200;
+constexpr int RETRY_MS = 1000;
 
 /* An unknown object may be about to be committed, so new damage to one is
  * followed by frequent reviews for this long. */
-#define COMMIT_MS 60000
+constexpr int COMMIT_MS = 60000;
 
 struct places {
     uint64_t *items; /* owned */

@@ -30,7 +30,7 @@
 #define RETURNING "damaged-returning"
 
 /* With fewer replicas, the others are no majority without this one. */
-#define REPLICAS_MIN 3u
+constexpr unsigned REPLICAS_MIN = 3;
 
 /* Add the matches of `pattern` below the directory `data`. */
 static int find(const char *data, const char *pattern, int flags, glob_t *paths)

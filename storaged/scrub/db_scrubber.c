@@ -15,12 +15,12 @@
 #include "storaged/sql/page_scrub.h"
 #include "storaged/sql/page_watch.h"
 
-#define PROBE_MS 1000
-#define SAVE_MS  5000
+constexpr int PROBE_MS = 1000;
+constexpr int SAVE_MS = 5000;
 
 /* A pass pauses for this many times the duration of its last step. */
-#define PAUSE_FACTOR        8
-#define MANUAL_PAUSE_FACTOR 1
+constexpr int PAUSE_FACTOR = 8;
+constexpr int MANUAL_PAUSE_FACTOR = 1;
 
 /* The progress of the complete pass. It is saved in the index, in this order.
  */

@@ -16,7 +16,7 @@
 #include "storaged/block/block_store.h"
 #include "storaged/state/cluster_view.h"
 
-#define DB_SCRUB_START_PAGES 4096u
+constexpr unsigned DB_SCRUB_START_PAGES = 4096;
 
 struct db_scrubber;
 

@@ -23,9 +23,9 @@
 #include "storaged/block/block_store.h"
 #include "storaged/scrub/object_query.h"
 
-#define DELETION_ALLOWANCE     1024u /* blocks */
-#define DELETION_PERCENT_MAX   5u
-#define DELETION_WINDOW_FACTOR 24 /* a day by default */
+constexpr unsigned DELETION_ALLOWANCE = 1024; /* blocks */
+constexpr unsigned DELETION_PERCENT_MAX = 5;
+constexpr int DELETION_WINDOW_FACTOR = 24; /* a day by default */
 
 /* Zero-initialize it and set `node`. Any thread may read `n_held`; the other
  * members are private. */

@@ -8,7 +8,7 @@
 
 #include "common/copied_disk.h"
 
-#define N_VARS 4u
+constexpr unsigned N_VARS = 4;
 
 bool disk_errors_update(struct disk_errors *errors,
                         uint64_t n_new,

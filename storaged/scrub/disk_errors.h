@@ -10,8 +10,11 @@
 #include "storaged/state/sector_count.h"
 
 /* One bad sector can damage two blocks, and is no reason for either limit. */
-#define DISK_ERRORS_TO_SCRUB 3u /* of `n_unscrubbed`: scrub the disk now */
-#define DISK_ERRORS_TO_FAIL  5u /* of `n_recent`: the disk is failing */
+/* Of `n_unscrubbed`: scrub the disk now. */
+constexpr unsigned DISK_ERRORS_TO_SCRUB = 3;
+
+/* Of `n_recent`: the disk is failing. */
+constexpr unsigned DISK_ERRORS_TO_FAIL = 5;
 
 struct disk_errors {
     uint64_t n_total;

@@ -36,25 +36,25 @@
 #include "storaged/scrub/object_query.h"
 
 /* The pause between batches: at most about ten thousand blocks a second. */
-#define STEP_PAUSE_MS 50
+constexpr int STEP_PAUSE_MS = 50;
 
 /* Time for compaction between two passes. */
-#define COMPACT_MS 500
+constexpr int COMPACT_MS = 500;
 
 /* The store is at rest after this time without a put or a deletion. */
-#define REST_MS 60000
+constexpr int REST_MS = 60000;
 
 /* Pause between passes. It is at least PASS_PAUSE_FACTOR times the duration of
  * the last pass, so that objects that stay degraded cost little. */
-#define PASS_PAUSE_MIN_MS 500
-#define PASS_PAUSE_MAX_MS 60000
-#define PASS_PAUSE_FACTOR 9
+constexpr int PASS_PAUSE_MIN_MS = 500;
+constexpr int PASS_PAUSE_MAX_MS = 60000;
+constexpr int PASS_PAUSE_FACTOR = 9;
 
 /* Number of (place, time) pairs that determine the age of blocks. */
-#define MARKS 16u
+constexpr unsigned MARKS = 16;
 
 /* The age limit with orphan_after = 0, which deletes only surplus copies. */
-#define AGE_DEFAULT_S 3600u
+constexpr unsigned AGE_DEFAULT_S = 3600;
 
 /* Blocks that are put after `ms` have a place of at least `place`. */
 struct age_mark {

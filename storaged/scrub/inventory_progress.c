@@ -1,11 +1,11 @@
 #include "storaged/scrub/inventory_progress.h"
 
 /* The state is saved at these intervals while it changes, and otherwise. */
-#define SAVE_BUSY_S 5u
-#define SAVE_IDLE_S 300u
+constexpr unsigned SAVE_BUSY_S = 5;
+constexpr unsigned SAVE_IDLE_S = 300;
 
 /* A node has caught up with the cluster map this long after its start. */
-#define CATCH_UP_S 300u
+constexpr unsigned CATCH_UP_S = 300;
 
 /* The saved variables, in this order. */
 enum variable {

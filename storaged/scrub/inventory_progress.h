@@ -21,8 +21,8 @@
 #include "common/err.h"
 #include "storaged/block/block_store.h"
 
-#define INVENTORY_ABSENCE_S 3600u
-#define INVENTORY_PERIOD_S  (UINT64_C(7) * 24 * 3600)
+constexpr unsigned INVENTORY_ABSENCE_S = 3600;
+constexpr uint64_t INVENTORY_PERIOD_S = UINT64_C(7) * 24 * 3600;
 
 /* Callers advance `final_to` and may read `saved_to`; the rest is private. */
 struct inventory_progress {

@@ -7,7 +7,7 @@
 #include "common/log.h"
 #include "common/sorted.h"
 
-#define CALL_MS 3000
+constexpr int CALL_MS = 3000;
 
 /* The objects of a request, in a single allocation. */
 struct request_buffer {

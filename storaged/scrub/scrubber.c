@@ -12,17 +12,17 @@
 #include "common/thread/worker.h"
 
 /* The most blocks that one step reads. */
-#define STEP_BLOCKS 256u
+constexpr unsigned STEP_BLOCKS = 256;
 
 /* Even a small store has this many steps to spread over the period. */
-#define PASS_STEPS_MIN 16u
+constexpr unsigned PASS_STEPS_MIN = 16;
 
 /* Limits of the wait for the next step, the interval at which progress is
  * saved, and the delay after an error. */
-#define WAIT_MS_MAX 10000
-#define WAIT_MS_MIN 10
-#define SAVE_MS     5000
-#define RETRY_MS    10000
+constexpr int WAIT_MS_MAX = 10000;
+constexpr int WAIT_MS_MIN = 10;
+constexpr int SAVE_MS = 5000;
+constexpr int RETRY_MS = 10000;
 
 /* The state of a pass. It is saved in the index, in this order. */
 enum variable {

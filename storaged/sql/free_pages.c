@@ -5,17 +5,17 @@
 #include "common/clock.h"
 #include "storaged/sql/sql_rebuild.h"
 
-#define SLACK_MIN (UINT64_C(256) << 10)
+constexpr uint64_t SLACK_MIN = UINT64_C(256) << 10;
 
 /* The limits of a transaction that moves pages, 32 in each round. */
-#define MOVE_MS         10
-#define MOVE_ROUNDS_MAX 32u
+constexpr int MOVE_MS = 10;
+constexpr unsigned MOVE_ROUNDS_MAX = 32;
 
 /* The largest content that is rebuilt although its pages could be moved. That
  * takes about a second, during which a new leader could apply nothing. */
-#define REBUILD_SIZE_MAX (UINT64_C(64) << 20)
+constexpr uint64_t REBUILD_SIZE_MAX = UINT64_C(64) << 20;
 
-#define AUTO_VACUUM_INCREMENTAL 2
+constexpr int AUTO_VACUUM_INCREMENTAL = 2;
 
 struct usage {
     uint64_t content_size;

@@ -14,7 +14,7 @@
 #include "storaged/sql/meta_sql.h"
 
 /* Content up to this size is rebuilt in memory, within tens of milliseconds. */
-#define FREE_PAGES_SMALL (UINT64_C(8) << 20)
+constexpr uint64_t FREE_PAGES_SMALL = UINT64_C(8) << 20;
 
 struct free_pages_policy {
     /* Free pages to keep for reuse, in percent of the content. */

@@ -23,7 +23,7 @@
 #include "storaged/sql/meta_sql.h"
 #include "storaged/sql/page_seal.h"
 
-#define CACHE_KIB 256u
+constexpr unsigned CACHE_KIB = 256;
 
 struct replace {
     const char *path;

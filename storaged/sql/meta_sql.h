@@ -15,7 +15,7 @@
 
 /* How long a connection waits for another connection's lock. All such locks are
  * held only briefly. */
-#define META_SQL_BUSY_MS 10000
+constexpr int META_SQL_BUSY_MS = 10000;
 
 struct meta_sql {
     sqlite3 *handle;           /* owned */

@@ -20,13 +20,13 @@
 #include "common/hash_table.h"
 #include "common/thread/lock_guard.h"
 
-#define NO_PAGE UINT64_MAX
+constexpr uint64_t NO_PAGE = UINT64_MAX;
 
-#define SHORTCUTS 128u
+constexpr unsigned SHORTCUTS = 128;
 
 /* Values of xFetch's last argument. */
-#define CREATE_NEVER   0
-#define CREATE_IF_EASY 1
+constexpr int CREATE_NEVER = 0;
+constexpr int CREATE_IF_EASY = 1;
 
 /* The content follows, and then SQLite's extra bytes. */
 struct cached_page {

@@ -7,22 +7,22 @@
 #include "common/checksum.h"
 #include "storaged/state/bad_sector.h"
 
-#define GENERATION_AT (PAGE_BYTES - PAGE_TRAILER_SIZE)
-#define CHECKSUM_AT   (PAGE_BYTES - 4u)
+constexpr unsigned GENERATION_AT = PAGE_BYTES - PAGE_TRAILER_SIZE;
+constexpr unsigned CHECKSUM_AT = PAGE_BYTES - 4u;
 
 /* Fields of the database header. */
-#define RESERVED_AT 20u
-#define COUNT_AT    28u
+constexpr unsigned RESERVED_AT = 20;
+constexpr unsigned COUNT_AT = 28;
 
 /* Fields of the log header and of a frame header. The lowest bit of the magic
  * number is set if the checksums add big-endian words. */
-#define WAL_MAGIC       0x377f0682u
-#define WAL_PAGE_AT     8u
-#define WAL_SALT_AT     16u
-#define WAL_SUM_AT      24u
-#define FRAME_COMMIT_AT 4u
-#define FRAME_SALT_AT   8u
-#define FRAME_SUM_AT    16u
+constexpr unsigned WAL_MAGIC = 0x377f0682;
+constexpr unsigned WAL_PAGE_AT = 8;
+constexpr unsigned WAL_SALT_AT = 16;
+constexpr unsigned WAL_SUM_AT = 24;
+constexpr unsigned FRAME_COMMIT_AT = 4;
+constexpr unsigned FRAME_SALT_AT = 8;
+constexpr unsigned FRAME_SUM_AT = 16;
 
 static uint32_t get_be32(const uint8_t *bytes)
 {

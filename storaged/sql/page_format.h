@@ -13,17 +13,17 @@
 
 #include "common/err.h"
 
-#define PAGE_BYTES 4096u
+constexpr unsigned PAGE_BYTES = 4096;
 
 /* Two bits are set: no single bit flip turns it into "no trailer". */
-#define PAGE_TRAILER_SIZE 12u
+constexpr unsigned PAGE_TRAILER_SIZE = 12;
 
 /* SQLite never writes the page that holds its lock bytes, at 1 GiB. */
-#define PAGE_LOCK_NUMBER ((1u << 30) / PAGE_BYTES + 1)
+constexpr unsigned PAGE_LOCK_NUMBER = (1u << 30) / PAGE_BYTES + 1;
 
-#define WAL_HEADER_SIZE       32u
-#define WAL_FRAME_HEADER_SIZE 24u
-#define WAL_FRAME_SIZE        (WAL_FRAME_HEADER_SIZE + PAGE_BYTES)
+constexpr unsigned WAL_HEADER_SIZE = 32;
+constexpr unsigned WAL_FRAME_HEADER_SIZE = 24;
+constexpr unsigned WAL_FRAME_SIZE = WAL_FRAME_HEADER_SIZE + PAGE_BYTES;
 
 /* Page numbers and frame numbers start at 1. */
 static inline int64_t page_offset(uint32_t number)

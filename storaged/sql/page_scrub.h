@@ -11,7 +11,7 @@
 #include "common/err.h"
 
 /* Pages that one step reads. */
-#define PAGE_SCRUB_STEP 256u
+constexpr unsigned PAGE_SCRUB_STEP = 256;
 
 /* The progress of a pass over one database. Zero it to start. */
 struct page_scrub {

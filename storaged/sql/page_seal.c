@@ -10,10 +10,10 @@
 #include "common/checksum.h"
 #include "storaged/state/bad_sector.h"
 
-#define SEAL_MAGIC 0x316c616553626147u /* "GabSeal1" */
+constexpr uint64_t SEAL_MAGIC = 0x316c616553626147; /* "GabSeal1" */
 
-#define FLAG_WAL_RETIRED 1u
-#define FLAG_DAMAGED     2u
+constexpr unsigned FLAG_WAL_RETIRED = 1;
+constexpr unsigned FLAG_DAMAGED = 2;
 
 /* The file consists of these little-endian 64-bit words. */
 enum word {

@@ -11,12 +11,12 @@
 
 /* The locks of the index (https://sqlite.org/walformat.html). A restart of the
  * log takes all read locks from the second one on, by one call. */
-#define LOCK_CHECKPOINT  1
-#define LOCK_SECOND_READ 4
+constexpr int LOCK_CHECKPOINT = 1;
+constexpr int LOCK_SECOND_READ = 4;
 
 /* The bytes of the main file that each open connection has locked. */
-#define SHARED_FIRST ((1 << 30) + 2)
-#define SHARED_SIZE  510
+constexpr int SHARED_FIRST = (1 << 30) + 2;
+constexpr int SHARED_SIZE = 510;
 
 static_assert(PAGE_SHM_LOCKS == SQLITE_SHM_NLOCK, "as many as SQLite uses");
 

@@ -15,7 +15,7 @@
 #include <pthread.h>
 #include <stddef.h>
 
-#define PAGE_SHM_LOCKS 8
+constexpr int PAGE_SHM_LOCKS = 8;
 
 /* The index and locks of one database. */
 struct page_shm {

@@ -17,10 +17,10 @@
 #include "storaged/state/bad_sector.h"
 
 /* In the first page, SQLite reads less than this only to get at the header. */
-#define PAGE_BYTES_MIN 512
+constexpr int PAGE_BYTES_MIN = 512;
 
 /* Where the header has the page size, as two big-endian bytes. */
-#define PAGE_SIZE_AT 16
+constexpr int PAGE_SIZE_AT = 16;
 
 /* A main file or a log, as one connection has it open. */
 struct handle {

@@ -18,7 +18,7 @@
 #include "storaged/sql/page_seal.h"
 #include "storaged/state/bad_sector.h"
 
-#define BLOCK 4096u
+constexpr unsigned BLOCK = 4096;
 
 struct record_header {
     uint32_t checksum;
@@ -26,7 +26,7 @@ struct record_header {
     uint64_t salt;
 };
 
-#define PADDING_SIZE sizeof(struct record_header)
+constexpr size_t PADDING_SIZE = sizeof(struct record_header);
 
 struct redo_log {
     char name[PATH_MAX];   /* of the log's own file */

@@ -35,8 +35,8 @@
 #define REDO_LOG_SUFFIX      "-redo"
 #define REDO_LOG_SEAL_SUFFIX "-redo-seal"
 
-#define REDO_LOG_SIZE   (2u << 20)
-#define REDO_RECORD_MAX (128u << 10) /* with the header */
+constexpr unsigned REDO_LOG_SIZE = 2u << 20;
+constexpr unsigned REDO_RECORD_MAX = 128u << 10; /* with the header */
 
 struct redo_log;
 

@@ -20,7 +20,7 @@
 #define NAME "gabion-self-check"
 
 /* Enough for the index of the log too. */
-#define FILE_SIZE_MAX 32768
+constexpr int FILE_SIZE_MAX = 32768;
 
 struct file {
     sqlite3_file base;

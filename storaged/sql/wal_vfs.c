@@ -14,11 +14,11 @@
 #define DURABLE_NAME "gabion-wal-durable"
 
 /* Writes end at a page boundary of the file. */
-#define FILE_PAGE 4096u
+constexpr unsigned FILE_PAGE = 4096;
 
 /* The buffer limit; a larger transaction takes several writes. With the padding
  * it stays below the 128 KiB that SQLite's own VFS can write at a time. */
-#define COLLECT_MAX ((size_t)30 * FILE_PAGE)
+constexpr size_t COLLECT_MAX = (size_t)30 * FILE_PAGE;
 
 /* An open log. `bytes` is the content of the file from `start` on. */
 struct wal_file {

@@ -34,5 +34,5 @@ const char *wal_vfs_name(void);
  * Its content is also synced and reread from the disk on opening: after a
  * failed sync, or a process exit between write and sync, the page cache shows
  * commits that the disk may not have. */
-#define WAL_VFS_SIZE (16u << 20)
+constexpr unsigned WAL_VFS_SIZE = 16u << 20;
 const char *wal_vfs_durable_name(void);

@@ -15,7 +15,7 @@
 #include "storaged/state/disk_probe.h"
 #include "storaged/state/sector_count.h"
 
-#define LINK_SIZE 32
+constexpr int LINK_SIZE = 32;
 
 /* Some paths of the kernel pass on a medium error as ENODATA, and a failure of
  * the drive's own checksums as EILSEQ. */

@@ -19,7 +19,7 @@
 
 #include "common/err.h"
 
-#define BAD_SECTOR_SIZE 4096u
+constexpr unsigned BAD_SECTOR_SIZE = 4096;
 
 /* Whether a bad sector can cause this negative errno of a system call. */
 bool bad_sector_may_cause(ssize_t error);

@@ -17,14 +17,14 @@
 
 /* A crash loses the running time since the last save. That matters most while
  * a jump is waiting. */
-#define STEADY_PERIOD_MS  60000
-#define WAITING_PERIOD_MS 10000
+constexpr int STEADY_PERIOD_MS = 60000;
+constexpr int WAITING_PERIOD_MS = 10000;
 
 /* A clock that has been set by more than this is saved at once. */
-#define STEP_MS 2000
+constexpr int STEP_MS = 2000;
 
 /* The time of a node that knows none. Every date is a jump from it. */
-#define UNKNOWN_MS 1
+constexpr int UNKNOWN_MS = 1;
 
 static_assert(STEADY_PERIOD_MS < EXPIRY_CLOCK_TOLERANCE_MS);
 

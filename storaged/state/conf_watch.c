@@ -14,7 +14,7 @@
 #include "common/mix64.h"
 #include "common/thread/worker.h"
 
-#define POLL_MS 3000
+constexpr int POLL_MS = 3000;
 
 /* --------------------------------------------------------------- comparison */
 

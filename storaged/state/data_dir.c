@@ -13,10 +13,10 @@
 
 #include "common/local_dir.h"
 
-#define USER_NAME_SIZE 64
+constexpr int USER_NAME_SIZE = 64;
 
-#define RW_OK  (R_OK | W_OK)
-#define RWX_OK (R_OK | W_OK | X_OK)
+constexpr int RW_OK = R_OK | W_OK;
+constexpr int RWX_OK = R_OK | W_OK | X_OK;
 
 /* A SQLite database and its auxiliary files. */
 #define DATABASE ".db?(-wal|-shm|-journal|-seal|-redo|-redo-seal)"
@@ -41,7 +41,7 @@ static const struct file_class {
     { "/blocks/segments", "*.seg", RW_OK },
 };
 
-#define N_CLASSES (sizeof classes / sizeof *classes)
+constexpr size_t N_CLASSES = sizeof classes / sizeof *classes;
 
 /* A pass over the node's files. */
 struct scan {

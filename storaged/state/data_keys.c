@@ -15,10 +15,10 @@
 #include "common/log.h"
 #include "common/thread/lock_guard.h"
 
-#define LOG_PERIOD_MS 60000
+constexpr int LOG_PERIOD_MS = 60000;
 
 /* How long the node's own jobs wait for the map that lists a new key. */
-#define MAP_WAIT_MS 5000
+constexpr int MAP_WAIT_MS = 5000;
 
 struct data_keys {
     uint64_t cluster;        /* id */

@@ -9,13 +9,13 @@
 
 #include "common/clock.h"
 
-#define PAGE_BYTES  4096
-#define LARGE_BYTES (2 << 20)
-#define ATTEMPTS    3
+constexpr int PAGE_BYTES = 4096;
+constexpr int LARGE_BYTES = 2 << 20;
+constexpr int ATTEMPTS = 3;
 
 /* The number of pages that are tried in turn, and their distance in bytes. */
-#define PLACES       16u
-#define PLACE_STRIDE 65536
+constexpr unsigned PLACES = 16;
+constexpr int PLACE_STRIDE = 65536;
 
 void disk_probe_init(struct disk_probe *probe)
 {

@@ -22,9 +22,9 @@
 #define NAME "map"
 
 /* Minimum pause between two steps of the publisher. */
-#define PUBLISH_REST_MS 5
+constexpr int PUBLISH_REST_MS = 5;
 
-#define SAVE_RETRY_MS 10000
+constexpr int SAVE_RETRY_MS = 10000;
 
 struct map_tracker {
     int dir; /* owned: the data directory */

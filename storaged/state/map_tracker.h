@@ -14,7 +14,7 @@
 #include "common/err.h"
 #include "common/rpc/rpc_client.h"
 
-#define MAP_WAITS_MAX 4096u
+constexpr unsigned MAP_WAITS_MAX = 4096;
 
 struct map_tracker;
 

@@ -14,7 +14,7 @@
 #include "common/log.h"
 #include "storaged/state/data_dir.h"
 
-#define NAME_SIZE 32 /* of "/meta" or "/node-65535-XXXXXX" */
+constexpr int NAME_SIZE = 32; /* of "/meta" or "/node-65535-XXXXXX" */
 
 struct paths {
     char parent[PATH_MAX]; /* canonical */

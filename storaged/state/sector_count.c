@@ -14,7 +14,7 @@
 
 /* Its value is the members of struct sector_count, little-endian. */
 #define ATTRIBUTE "user.gabion.bad_sectors"
-#define N_WORDS   4u
+constexpr unsigned N_WORDS = 4;
 
 static uint64_t now_s(void)
 {

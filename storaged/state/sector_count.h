@@ -10,7 +10,7 @@
 #include <stdint.h>
 
 /* Errors are *recent* until the disk has had none for this long. */
-#define DISK_ERRORS_QUIET_S (UINT64_C(30) * 24 * 3600)
+constexpr uint64_t DISK_ERRORS_QUIET_S = UINT64_C(30) * 24 * 3600;
 
 struct sector_count {
     uint64_t n_total;

@@ -9,7 +9,7 @@
 #include "cluster/validate/validate.h"
 
 /* The largest request. */
-#define SET_ASIDE_MAX (UINT64_C(1) << 55)
+constexpr uint64_t SET_ASIDE_MAX = UINT64_C(1) << 55;
 
 struct set_aside_request {
     uint64_t term; /* with `serial`, it orders the requests of a shard */

@@ -13,21 +13,21 @@
 #include "storaged/state/set_aside.h"
 
 /* How long the free space figure is cached. */
-#define CACHE_MS 200
+constexpr int CACHE_MS = 200;
 
 /* Nodes on one filesystem would each spend the whole budget, and thus what is
  * set aside. So while anything is, a smaller budget is not cached. */
-#define SHARED_BUDGET_MIN (UINT64_C(4) << 30)
+constexpr uint64_t SHARED_BUDGET_MIN = UINT64_C(4) << 30;
 
 /* What is set aside needs this fraction more for headers and metadata. */
-#define OVERHEAD_DIVISOR 128u
+constexpr unsigned OVERHEAD_DIVISOR = 128;
 
 /* Other puts that are in flight can overdraw it, so its own puts may use this
  * fraction of the reserve. That is half of what makes_room allows. */
-#define OVERDRAFT_DIVISOR 8u
+constexpr unsigned OVERDRAFT_DIVISOR = 8;
 
 /* Small synced writes also grow the write-ahead logs, by up to this much. */
-#define LOGS_SIZE (UINT64_C(6) << 20)
+constexpr uint64_t LOGS_SIZE = UINT64_C(6) << 20;
 
 static uint64_t above(uint64_t bytes, uint64_t floor)
 {

@@ -23,8 +23,8 @@
 #include "common/fd_io.h"
 #include "storaged/state/bad_sector.h"
 
-#define FORMAT     1u
-#define MAGIC_SIZE 7u
+constexpr unsigned FORMAT = 1;
+constexpr unsigned MAGIC_SIZE = 7;
 
 struct header {
     char magic[MAGIC_SIZE];

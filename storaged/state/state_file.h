@@ -13,7 +13,7 @@
 #include "common/err.h"
 
 /* Maximum size of a message in a file. */
-#define STATE_FILE_SIZE_MAX (64u << 20)
+constexpr unsigned STATE_FILE_SIZE_MAX = 64u << 20;
 
 /* Store a message with its checksum, durably.
  * Errors: those of fd_replace_file(); -ENOMEM */

@@ -35,7 +35,7 @@
 #define NAME      "superblock"
 #define TEMP_NAME "superblock.tmp"
 #define LOCK_NAME "lock"
-#define TEXT_MAX  256u
+constexpr unsigned TEXT_MAX = 256;
 
 /* The fields of a superblock. */
 struct content {

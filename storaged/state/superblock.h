@@ -12,8 +12,9 @@
 
 /* The format of the data directory as a whole: the base plus the feature level
  * that a daemon must support to use it. A new directory has the base format. */
-#define SUPERBLOCK_FORMAT_BASE 2u
-#define SUPERBLOCK_FORMAT_MAX  (SUPERBLOCK_FORMAT_BASE + FEATURE_LEVEL_MAX)
+constexpr unsigned SUPERBLOCK_FORMAT_BASE = 2;
+constexpr unsigned SUPERBLOCK_FORMAT_MAX =
+    SUPERBLOCK_FORMAT_BASE + FEATURE_LEVEL_MAX;
 
 struct superblock;
 

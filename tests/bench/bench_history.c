@@ -9,9 +9,9 @@
 #include "tests/lib/meta_fixture.h"
 #include "tests/run_suite.h"
 
-#define N_FILES     4000u
-#define BATCH       100u
-#define INLINE_SIZE 5000u
+constexpr unsigned N_FILES = 4000;
+constexpr unsigned BATCH = 100;
+constexpr unsigned INLINE_SIZE = 5000;
 
 /* An op with its parts. */
 struct change {

@@ -26,13 +26,13 @@
 #include "client/api/fs.h"
 #include "client/fs/client.h"
 
-#define N_SMALL_FILES 8u
-#define LARGE_SIZE    (64u << 10)
-#define N_NEIGHBORS   8u
+constexpr unsigned N_SMALL_FILES = 8;
+constexpr unsigned LARGE_SIZE = 64u << 10;
+constexpr unsigned N_NEIGHBORS = 8;
 
 /* See await_spare_cpu(). */
-#define LOOK_MS   100
-#define LOOKS_MAX 2
+constexpr int LOOK_MS = 100;
+constexpr int LOOKS_MAX = 2;
 
 struct user {
     struct fs_caller caller;

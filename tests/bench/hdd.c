@@ -26,10 +26,10 @@
 
 #include <fuse_lowlevel.h>
 
-#define CACHE_BYTES (2 << 20) /* behind the head, and ahead of it */
-#define WAIT_MS_MAX 100
-#define QUEUE_MAX   256
-#define SECTOR      4096
+constexpr int CACHE_BYTES = 2 << 20; /* behind the head, and ahead of it */
+constexpr int WAIT_MS_MAX = 100;
+constexpr int QUEUE_MAX = 256;
+constexpr int SECTOR = 4096;
 
 enum {
     DISK = 2,

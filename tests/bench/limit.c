@@ -29,15 +29,15 @@
 
 #include <fuse_lowlevel.h>
 
-#define N_SERVERS      5
-#define N_DATA_SERVERS 4
-#define QUORUM         3
-#define N_FUSE_THREADS 32
-#define BLOCK          (256 << 10)
-#define TRANSFER_MAX   (1 << 20)
-#define LOG_SIZE       (64 << 20)
-#define FILE_INO       2
-#define CACHE_SECONDS  1e6
+constexpr int N_SERVERS = 5;
+constexpr int N_DATA_SERVERS = 4;
+constexpr int QUORUM = 3;
+constexpr int N_FUSE_THREADS = 32;
+constexpr int BLOCK = 256 << 10;
+constexpr int TRANSFER_MAX = 1 << 20;
+constexpr int LOG_SIZE = 64 << 20;
+constexpr int FILE_INO = 2;
+constexpr double CACHE_SECONDS = 1e6;
 
 /* A write is followed by its data, and its reply is one byte. The reply to a
  * read is the data. */

@@ -7,7 +7,7 @@
 
 #include "storaged/sql/meta_sql.h"
 
-#define CACHE_KIB 65536u
+constexpr unsigned CACHE_KIB = 65536;
 
 int main(int argc, char **argv)
 {

@@ -20,7 +20,7 @@
 #include <stdint.h>
 
 /* No file of the corpus is larger, and no mutation of it. */
-#define FUZZ_INPUT_SIZE_MAX (64u << 10)
+constexpr unsigned FUZZ_INPUT_SIZE_MAX = 64u << 10;
 
 /* A file of the corpus, or a mutation of it. */
 struct fuzz_input {

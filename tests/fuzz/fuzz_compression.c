@@ -9,10 +9,10 @@
 #include "common/object/compression.h"
 #include "tests/fuzz/fuzz.h"
 
-#define LENGTH_MAX (4 * COMPRESSION_FRAME_SIZE)
+constexpr unsigned LENGTH_MAX = 4 * COMPRESSION_FRAME_SIZE;
 
 /* The files of the corpus are stored forms of so many bytes, with k = 4. */
-#define CORPUS_LENGTH 70000u
+constexpr unsigned CORPUS_LENGTH = 70000;
 
 /* A stripe as nodes return it. */
 struct stripe {

@@ -16,8 +16,8 @@
 #include "common/rpc/express/express_wire.h"
 #include "tests/fuzz/fuzz.h"
 
-#define HEAD_SIZE        8u
-#define MESSAGE_SIZE_MAX 6000u
+constexpr unsigned HEAD_SIZE = 8;
+constexpr unsigned MESSAGE_SIZE_MAX = 6000;
 
 /* A wire, and the socket at its other end. */
 struct pair {

@@ -10,9 +10,9 @@
 
 #include "gateway/multipart/manifest.h"
 
-#define ROOT      "CompleteMultipartUpload"
-#define N_PARTS   8u
-#define TEXT_SIZE 2048u
+#define ROOT "CompleteMultipartUpload"
+constexpr unsigned N_PARTS = 8;
+constexpr unsigned TEXT_SIZE = 2048;
 
 /* The MD5 of part N is the byte N and zeros. Only part 8 is small. */
 static struct part_list existing_parts(struct arena *arena)

@@ -13,8 +13,8 @@
 
 #include "gateway/http/text.h"
 
-#define DATA_SIZE_MAX 300u
-#define N_MUTATIONS   4u
+constexpr unsigned DATA_SIZE_MAX = 300;
+constexpr unsigned N_MUTATIONS = 4;
 
 #define PART "\r\n--boundary\r\nContent-Disposition: form-data; name="
 

@@ -16,7 +16,7 @@
 #include "gateway/protocol/proxy.h"
 #include "gateway/protocol/route.h"
 
-#define HEADERS_MAX 16u
+constexpr unsigned HEADERS_MAX = 16;
 
 static const char *const words[] = {
     "/",

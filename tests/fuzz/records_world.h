@@ -7,10 +7,13 @@
 
 #include "storaged/block/segment/segment.h"
 
-#define RECORDS_BLOCKS       24u
-#define RECORDS_SEGMENTS     3u
-#define RECORDS_SEGMENT_SIZE (512u << 10) /* most bytes of a mutated one */
-#define RECORDS_LENGTH_MAX   70000u
+constexpr unsigned RECORDS_BLOCKS = 24;
+constexpr unsigned RECORDS_SEGMENTS = 3;
+
+/* Most bytes of a mutated one. */
+constexpr unsigned RECORDS_SEGMENT_SIZE = 512u << 10;
+
+constexpr unsigned RECORDS_LENGTH_MAX = 70000;
 
 /* A block that was put. */
 struct records_block {

@@ -20,12 +20,12 @@ size_t wire_sample_delete_objects(uint8_t *ret_data);
 size_t wire_sample_lookup(uint8_t *ret_data);
 
 /* A TermCheckRequest, and the answer to one about WIRE_TERM_GROUPS groups. */
-#define WIRE_TERM_GROUPS 3u
+constexpr unsigned WIRE_TERM_GROUPS = 3;
 size_t wire_sample_term_check(uint8_t *ret_data);
 size_t wire_sample_term_check_reply(uint8_t *ret_data);
 
 /* A page after WIRE_AFTER of what leads from shard to shard. */
-#define WIRE_AFTER 4096u
+constexpr unsigned WIRE_AFTER = 4096;
 size_t wire_sample_crossings(uint8_t *ret_data);
 
 /* A FindExtentsRequest and a FindNamesRequest. */
@@ -33,11 +33,11 @@ size_t wire_sample_find_extents(uint8_t *ret_data);
 size_t wire_sample_find_names(uint8_t *ret_data);
 
 /* A ListByNameReply for the prefix "n" and WIRE_LIST_LIMIT entries. */
-#define WIRE_LIST_LIMIT 3u
+constexpr unsigned WIRE_LIST_LIMIT = 3;
 size_t wire_sample_listing(uint8_t *ret_data);
 
 /* Most bytes of a sample. */
-#define WIRE_SAMPLE_MAX (512u << 10)
+constexpr unsigned WIRE_SAMPLE_MAX = 512u << 10;
 
 /* Change one field, anywhere in an unpacked message: a number, the length of
  * bytes or text, a list, or whether a part is there at all. */

@@ -35,7 +35,7 @@ sed -i '1s/([^-]*/(99.0.0/' packaging/debian/changelog
 sed -i 's/^Version:.*/Version: 99.0.0/' packaging/gabion.spec
 refuses "packaging/kubernetes is not of 99.0.0"
 sed -i -E 's/(ersion: "?|gabion:)[0-9]+\.[0-9]+\.[0-9]+/\199.0.0/' packaging/kubernetes/{chart/Chart,gabion-csi}.yaml
-echo '#define FEATURE_LEVEL_FUTURE 99u' >>common/feature.h
+echo '    FEATURE_LEVEL_FUTURE = 99,' >>common/feature.h
 refuses "no hashes for level 99"
 echo '    [99] = { 0x1u, 0x2u },' >>$hashes
 refuses "must end with '99.0.0 COMMIT 99'"

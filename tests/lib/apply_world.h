@@ -7,7 +7,7 @@
 
 #include "tests/lib/meta_fixture.h"
 
-#define ROOT META_ROOT_INO
+constexpr unsigned ROOT = META_ROOT_INO;
 
 extern struct meta_fixture f;
 

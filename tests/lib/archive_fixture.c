@@ -12,7 +12,7 @@
 #include "transfer/stream/stream_plan.h"
 #include "transfer/stream/stream_writer.h"
 
-#define PART_SIZE 128
+constexpr int PART_SIZE = 128;
 
 struct archive archive;
 struct errmsg msg;

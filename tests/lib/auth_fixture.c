@@ -11,7 +11,7 @@
 #include "gateway/protocol/date.h"
 #include "gateway/protocol/route.h"
 
-#define HEADERS_MAX 32u
+constexpr unsigned HEADERS_MAX = 32;
 
 struct exchange {
     struct http_request http;

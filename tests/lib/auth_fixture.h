@@ -15,10 +15,10 @@
 #define AUTH_FIXTURE_SECRET "wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY"
 
 /* The time of the examples of Signature V4: 2013-05-24T00:00:00Z. */
-#define AUTH_FIXTURE_TIME_S 1369353600
+constexpr int AUTH_FIXTURE_TIME_S = 1369353600;
 
 /* The largest payload that is accepted. */
-#define AUTH_FIXTURE_SIZE_MAX (1u << 20)
+constexpr unsigned AUTH_FIXTURE_SIZE_MAX = 1u << 20;
 
 struct auth_trial {
     /* "METHOD TARGET", headers and an empty line, each ending in LF, and then

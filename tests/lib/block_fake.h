@@ -5,7 +5,7 @@
 
 #include "common/object/block_io.h"
 
-#define FAKE_NODES_MAX 32u
+constexpr unsigned FAKE_NODES_MAX = 32;
 
 struct block_fake;
 

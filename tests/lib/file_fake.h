@@ -9,7 +9,7 @@
 
 #include "client/file/file.h"
 
-#define FAKE_FILE_NODES 6u
+constexpr unsigned FAKE_FILE_NODES = 6;
 
 struct file_fake;
 
@@ -79,7 +79,7 @@ void file_fake_set_clone_error(struct file_fake *fake, int rc);
 void file_fake_set_reaping(struct file_fake *fake, bool reaping);
 
 /* A change of names is deferred; so many fit into the message of a commit. */
-#define FAKE_MESSAGE_NAMES 3u
+constexpr unsigned FAKE_MESSAGE_NAMES = 3;
 void file_fake_change_name(struct file_fake *fake);
 
 /* The inode is gone from the shard. */

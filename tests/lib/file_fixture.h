@@ -11,20 +11,20 @@
 
 #include "client/file/file.h"
 
-#define INO   7u
-#define KIB   1024u
-#define MIB   (1u << 20)
-#define CACHE (32u * MIB) /* what the mount may have in memory */
-#define PIECE (128u * KIB)
+constexpr unsigned INO = 7;
+constexpr unsigned KIB = 1024;
+constexpr unsigned MIB = 1u << 20;
+constexpr unsigned CACHE = 32u * MIB; /* what the mount may have in memory */
+constexpr unsigned PIECE = 128u * KIB;
 
 /* How long to wait for what the background should do within about a second. */
-#define PATIENCE_MS 20000
+constexpr int PATIENCE_MS = 20000;
 
 /* For file_fake_set_timeout(), around a call that is to time out. */
-#define SHORT_MS 50
+constexpr int SHORT_MS = 50;
 
 /* Where there are several. */
-#define N_SHARDS 3u
+constexpr unsigned N_SHARDS = 3;
 
 extern struct file_fake *fake;
 extern uint8_t *bytes;  /* 8 MiB that differ everywhere */
@@ -38,7 +38,7 @@ void setup_shards(void);
 void setup_without_writeback(void);
 
 /* As setup_without_writeback(), for a hard mount with this timeout. */
-#define HARD_TIMEOUT_MS 200
+constexpr int HARD_TIMEOUT_MS = 200;
 void setup_hard(void);
 
 /* A case of the suite in which each test has such a world of its own. */

@@ -6,11 +6,11 @@
 #include "tests/lib/file_fake.h"
 #include "tests/lib/file_nodes.h"
 
-#define INO_MAX     4096u
-#define OBJECTS_MAX 65536u
-#define LAYOUT      4711u
+constexpr unsigned INO_MAX = 4096;
+constexpr unsigned OBJECTS_MAX = 65536;
+constexpr unsigned LAYOUT = 4711;
 
-#define SKIP_EXTENTS_MIN 256u
+constexpr unsigned SKIP_EXTENTS_MIN = 256;
 
 struct fake_object {
     struct object_info info;

@@ -10,9 +10,9 @@
 #define OK(call)           ck_assert_int_eq(call, 0)
 #define FAILS(call, error) ck_assert_int_eq(call, -(error))
 
-#define USER    1000u
-#define GROUP   2000u
-#define PENDING 1 /* not a result of any call */
+constexpr unsigned USER = 1000;
+constexpr unsigned GROUP = 2000;
+constexpr int PENDING = 1; /* not a result of any call */
 
 extern struct fs_caller a;            /* the superuser on one client */
 extern struct fs_caller b;            /* and on another */

@@ -7,8 +7,8 @@
 
 #include "storaged/raft/raft_group_internal.h"
 
-#define SELF     11u
-#define SENT_MAX 256u
+constexpr unsigned SELF = 11;
+constexpr unsigned SENT_MAX = 256;
 
 /* What the group has asked for. */
 struct group_calls {

@@ -6,7 +6,7 @@
 
 #include "cluster/map/cluster_map.h"
 
-#define HOSTS_MAX 5u
+constexpr unsigned HOSTS_MAX = 5;
 
 extern char dir[64]; /* where all of it lies */
 extern char addresses[HOSTS_MAX][32];

@@ -6,9 +6,9 @@
 
 #include "client/lease/leases.h"
 
-#define DIR   70u
-#define OTHER 71u
-#define SUB   501u
+constexpr unsigned DIR = 70;
+constexpr unsigned OTHER = 71;
+constexpr unsigned SUB = 501;
 
 extern struct meta_fake fake;
 extern struct meta_client *meta;

@@ -4,8 +4,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define LOCK_MODEL_OWNERS 4u
-#define LOCK_MODEL_BYTES  12u
+constexpr unsigned LOCK_MODEL_OWNERS = 4;
+constexpr unsigned LOCK_MODEL_BYTES = 12;
 
 /* Types as in metadata.proto's LockFile. Zeros: nobody has any. */
 struct lock_model {

@@ -6,7 +6,7 @@
 
 #include "tests/lib/meta_fixture.h"
 
-#define COMMIT_EXTENTS_MAX 4
+constexpr int COMMIT_EXTENTS_MAX = 4;
 
 /* One file's part of a commit, in short. */
 struct commit_piece {

@@ -11,10 +11,10 @@
 #include "common/rpc/rpc_server.h"
 #include "proto/metadata.pb-c.h"
 
-#define META_FAKE_OPS_MAX    4096u
-#define META_FAKE_NODES_MAX  4u
-#define META_FAKE_SHARDS_MAX 4u
-#define META_FAKE_HELD_MAX   1024u
+constexpr unsigned META_FAKE_OPS_MAX = 4096;
+constexpr unsigned META_FAKE_NODES_MAX = 4;
+constexpr unsigned META_FAKE_SHARDS_MAX = 4;
+constexpr unsigned META_FAKE_HELD_MAX = 1024;
 
 struct meta_client;
 

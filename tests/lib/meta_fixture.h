@@ -9,8 +9,8 @@
 #include "storaged/meta/db/meta_db.h"
 #include "storaged/meta/query/meta_read.h"
 
-#define FIXTURE_CLUSTER 0x1122334455667788u
-#define FIXTURE_NOW_NS  1000000000000
+constexpr uint64_t FIXTURE_CLUSTER = 0x1122334455667788;
+constexpr int64_t FIXTURE_NOW_NS = 1000000000000;
 
 /* Shard 0 of 16. */
 extern const struct meta_shard_id meta_fixture_id;

@@ -11,14 +11,14 @@
 #include "common/object_id.h"
 #include "proto/metadata.pb-c.h"
 
-#define MODEL_FILE_MAX     40960u
-#define MODEL_INODES_MAX   4096u
-#define MODEL_OBJECTS_MAX  8192u
-#define MODEL_ENTRIES_MAX  64u
-#define MODEL_XATTRS_MAX   4u
-#define MODEL_SESSIONS_MAX 1024u
-#define MODEL_GONE_MAX     MODEL_SESSIONS_MAX
-#define MODEL_SHARDS_MAX   4u
+constexpr unsigned MODEL_FILE_MAX = 40960;
+constexpr unsigned MODEL_INODES_MAX = 4096;
+constexpr unsigned MODEL_OBJECTS_MAX = 8192;
+constexpr unsigned MODEL_ENTRIES_MAX = 64;
+constexpr unsigned MODEL_XATTRS_MAX = 4;
+constexpr unsigned MODEL_SESSIONS_MAX = 1024;
+constexpr unsigned MODEL_GONE_MAX = MODEL_SESSIONS_MAX;
+constexpr unsigned MODEL_SHARDS_MAX = 4;
 
 struct model_byte {
     uint32_t object; /* 1 + index; 0: inline or a hole */

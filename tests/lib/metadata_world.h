@@ -12,8 +12,8 @@
 #include "storaged/replicas/metadata.h"
 #include "tests/lib/cut_links.h"
 
-#define WORLD_CLUSTER   0x0123456789abcdefu
-#define WORLD_NODES_MAX 7u
+constexpr uint64_t WORLD_CLUSTER = 0x0123456789abcdef;
+constexpr unsigned WORLD_NODES_MAX = 7;
 
 struct world_node {
     struct rpc_client *rpc;    /* owned */

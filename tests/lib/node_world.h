@@ -7,9 +7,9 @@
 #include "storaged/node.h"
 #include "tests/lib/meta_ops.h"
 
-#define NODE_WORLD_CLUSTER     0x0123456789abcdefu
-#define NODE_WORLD_MAX         7u
-#define NODE_WORLD_PATIENCE_MS 60000
+constexpr uint64_t NODE_WORLD_CLUSTER = 0x0123456789abcdef;
+constexpr unsigned NODE_WORLD_MAX = 7;
+constexpr int NODE_WORLD_PATIENCE_MS = 60000;
 
 struct node_world {
     char dir[64];                           /* node N has dir/nodeN, and maybe

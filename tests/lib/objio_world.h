@@ -8,15 +8,15 @@
 #include "common/object/objio.h"
 #include "tests/lib/block_fake.h"
 
-#define LAYOUT 4711u
-#define UNIT   (256u << 10)
-#define STRIPE ((uint64_t)4 * UNIT)
+constexpr unsigned LAYOUT = 4711;
+constexpr unsigned UNIT = 256u << 10;
+constexpr uint64_t STRIPE = (uint64_t)4 * UNIT;
 
 /* Of objects that are to run into it, and of all others. What must not take the
  * long one has to end well before it, on a busy machine too. */
-#define SHORT_MS 400
-#define LONG_MS  60000
-#define SOON_MS  (LONG_MS / 2)
+constexpr int SHORT_MS = 400;
+constexpr int LONG_MS = 60000;
+constexpr int SOON_MS = LONG_MS / 2;
 
 extern const struct objio_policy ec42;
 extern const struct objio_policy small42; /* with units of 4 KiB */

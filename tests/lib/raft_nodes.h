@@ -7,14 +7,14 @@
 
 #include "storaged/raft/raft_node.h"
 
-#define NODES_MAX     5u
-#define GROUPS_MAX    3u
-#define NODES_CLUSTER 0x77aau
-#define ELECTION_MS   300u
-#define HEARTBEAT_MS  60u
-#define RESTART_MS    200u
-#define QUIET_MS      100u
-#define FAKE_MEMORY   (UINT64_C(1) << 20)
+constexpr unsigned NODES_MAX = 5;
+constexpr unsigned GROUPS_MAX = 3;
+constexpr unsigned NODES_CLUSTER = 0x77aa;
+constexpr unsigned ELECTION_MS = 300;
+constexpr unsigned HEARTBEAT_MS = 60;
+constexpr unsigned RESTART_MS = 200;
+constexpr unsigned QUIET_MS = 100;
+constexpr uint64_t FAKE_MEMORY = UINT64_C(1) << 20;
 
 struct fake_entry {
     uint64_t term;

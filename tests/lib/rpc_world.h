@@ -18,7 +18,7 @@
 
 /* Generous, for machines under load; nothing waits this long when all is well.
  */
-#define SOON_MS 10000
+constexpr int SOON_MS = 10000;
 
 enum order {
     ORDER_ANSWER,
@@ -27,7 +27,7 @@ enum order {
     ORDER_REFUSE /* and more: -error */
 };
 
-#define N_HELD_MAX 128
+constexpr int N_HELD_MAX = 128;
 
 /* A server and the requests that it holds. */
 struct world {

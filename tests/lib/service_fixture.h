@@ -14,10 +14,10 @@
 #include "storaged/replicas/metadata.h"
 #include "tests/lib/meta_ops.h"
 
-#define FIXTURE_CLUSTER 0x1234u
-#define FIXTURE_NODES   4u
-#define FIXTURE_WIDTH   3u
-#define FAKE_METHODS    4u
+constexpr unsigned FIXTURE_CLUSTER = 0x1234;
+constexpr unsigned FIXTURE_NODES = 4;
+constexpr unsigned FIXTURE_WIDTH = 3;
+constexpr unsigned FAKE_METHODS = 4;
 
 /* A block service of the map; node `place + 1`. */
 struct fake_node {

@@ -8,8 +8,8 @@
 #include "storaged/meta/shard/shard.h"
 #include "tests/lib/meta_ops.h"
 
-#define SHARD_WORLD_CLUSTER    77u
-#define SHARD_WORLD_RESTART_MS 50
+constexpr unsigned SHARD_WORLD_CLUSTER = 77;
+constexpr int SHARD_WORLD_RESTART_MS = 50;
 
 struct shard_world {
     char dir[64];

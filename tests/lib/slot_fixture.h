@@ -5,7 +5,7 @@
 
 #include "tests/lib/slot_mover.h"
 
-#define N_FILES 8u
+constexpr unsigned N_FILES = 8;
 
 /* Shard 0. Shards 1 and 2 are new, and start without slots. */
 extern struct meta_fixture *const first;

@@ -4,10 +4,10 @@
 #include "storaged/meta/txn/txn_coordinator.h"
 #include "tests/lib/meta_fixture.h"
 
-#define SLOT        5u
-#define N_SHARDS    3u
-#define ROWS_MAX    4u
-#define CALLS_MAX   2000u
+constexpr unsigned SLOT = 5;
+constexpr unsigned N_SHARDS = 3;
+constexpr unsigned ROWS_MAX = 4;
+constexpr unsigned CALLS_MAX = 2000;
 #define PHASE(name) GABION__SLOT_PHASE__SLOTS_##name
 
 struct slot_mover {

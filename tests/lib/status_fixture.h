@@ -5,7 +5,7 @@
 #include "ctl/status/status.h"
 #include "proto/block.pb-c.h"
 
-#define CLUSTER 0x0123456789abcdefu
+constexpr uint64_t CLUSTER = 0x0123456789abcdef;
 
 /* A node as the test wants it. */
 struct fake {
@@ -46,7 +46,7 @@ struct fake {
     int64_t certificate_left_s;
 };
 
-#define N_NODES 5u
+constexpr unsigned N_NODES = 5;
 
 extern struct fake fakes[N_NODES];
 extern struct rpc_client *rpc;

@@ -8,7 +8,7 @@
 #include "cluster/health/health.h"
 #include "common/object/policy.h"
 
-#define N_REPLICAS 5u
+constexpr unsigned N_REPLICAS = 5;
 
 struct cluster_status scene;
 struct arena scene_arena;

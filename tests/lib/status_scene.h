@@ -4,7 +4,7 @@
 #include "common/memory/arena.h"
 #include "ctl/status/status.h"
 
-#define SCENE_DISK_BYTES UINT64_C(20000000000000)
+constexpr uint64_t SCENE_DISK_BYTES = 20000000000000;
 
 /* A test changes these, and then calls scene_assess(). */
 extern struct cluster_status scene;

@@ -6,15 +6,15 @@
 #include "common/object/objio.h"
 #include "tests/lib/block_fake.h"
 
-#define K      4u
-#define M      2u
-#define N      (K + M)
-#define UNIT   8192u
-#define NODES  8u
-#define STRIPE (K * UNIT)
+constexpr unsigned K = 4;
+constexpr unsigned M = 2;
+constexpr unsigned N = K + M;
+constexpr unsigned UNIT = 8192;
+constexpr unsigned NODES = 8;
+constexpr unsigned STRIPE = K * UNIT;
 
 /* Two full stripes and one of 100 bytes, whose last blocks are zeros. */
-#define SIZE (2 * STRIPE + 100u)
+constexpr unsigned SIZE = 2 * STRIPE + 100u;
 
 extern struct block_fake *fake;
 extern struct placement *placement;

@@ -11,7 +11,7 @@
 #include "common/hash_table.h"
 #include "storaged/block/block_index.h"
 
-#define SEGMENTS_PER_COMMIT 64u
+constexpr unsigned SEGMENTS_PER_COMMIT = 64;
 
 struct generator {
     struct block_index *index; /* owned */

@@ -9,8 +9,8 @@
 
 /* The objects are { SYNTHETIC_SESSION, 0 }, { SYNTHETIC_SESSION, 1 } and so on,
  * in the order of their places. Each has one block of this many stripes. */
-#define SYNTHETIC_SESSION 0x5e55u
-#define SYNTHETIC_STRIPES 16u
+constexpr unsigned SYNTHETIC_SESSION = 0x5e55;
+constexpr unsigned SYNTHETIC_STRIPES = 16;
 
 /* Create `n_segments` sealed segments with `n_rows` blocks in all, in the store
  * directory `dir`, which must have no segments and no index. Errors, described

@@ -9,7 +9,7 @@
 #include "storaged/meta/query/meta_read.h"
 #include "storaged/meta/query/meta_read_whole.h"
 
-#define PAGE 3u
+constexpr unsigned PAGE = 3;
 
 /* Each passed assertion of Check costs a system call. */
 #define READ(function, view, request, reply)                       \

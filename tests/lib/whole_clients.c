@@ -11,7 +11,7 @@
 #include "common/mix64.h"
 
 /* Not a divisor of a stripe or of a chunk. */
-#define PIECE_SIZE ((size_t)60000)
+constexpr size_t PIECE_SIZE = 60000;
 
 struct node_world world;
 struct client *one;

@@ -12,16 +12,16 @@
 #define OK(call)           ck_assert_int_eq(call, 0)
 #define FAILS(call, error) ck_assert_int_eq(call, -(error))
 
-#define KIB ((size_t)1 << 10)
-#define MIB ((size_t)1 << 20)
+constexpr size_t KIB = (size_t)1 << 10;
+constexpr size_t MIB = (size_t)1 << 20;
 
-#define CACHE_SIZE (32 * MIB)
+constexpr size_t CACHE_SIZE = 32 * MIB;
 
 /* Sizes of a file that is inline, of one that is a short object, and of one
  * that is staged. A stripe has 256 KiB. */
-#define INLINE_SIZE (4 * KIB)
-#define SHORT_SIZE  (100 * KIB)
-#define STAGED_SIZE (3 * MIB + 17)
+constexpr size_t INLINE_SIZE = 4 * KIB;
+constexpr size_t SHORT_SIZE = 100 * KIB;
+constexpr size_t STAGED_SIZE = 3 * MIB + 17;
 
 #define ANY    ((struct fs_condition){ .kind = FS_IF_ANY })
 #define ABSENT ((struct fs_condition){ .kind = FS_IF_ABSENT })

@@ -4,10 +4,10 @@
 
 #include "tests/lib/meta_commit.h"
 
-#define ROOT META_ROOT_INO
+constexpr unsigned ROOT = META_ROOT_INO;
 
 /* An inode of another shard than the fixture's. */
-#define REMOTE_INO (UINT64_C(400) << META_SLOT_SHIFT | 7)
+constexpr uint64_t REMOTE_INO = UINT64_C(400) << META_SLOT_SHIFT | 7;
 
 extern struct meta_fixture f;
 

@@ -21,10 +21,10 @@
 
 #define REPLACES(name) __asm__(name) __attribute__((visibility("default")))
 
-#define NS_PER_S 1000000000L
+constexpr long NS_PER_S = 1000000000;
 
 /* A wait notices a step after at most this long. */
-#define SLICE_NS (NS_PER_S / 5)
+constexpr long SLICE_NS = NS_PER_S / 5;
 
 int skewed_clock_gettime(clockid_t id, struct timespec *ret_now)
     REPLACES("clock_gettime");

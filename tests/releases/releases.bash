@@ -5,7 +5,7 @@
 # shellcheck shell=bash disable=SC2034,SC2154
 
 newest_release=$(awk 'END {print $1}' "$top/tests/releases/list")
-newest_level=$(sed -En 's/^#define FEATURE_LEVEL_\w+ +([0-9]+)u.*/\1/p' "$top/common/feature.h" | sort -n | tail -n 1)
+newest_level=$(sed -En 's/^ +FEATURE_LEVEL_\w+ = ([0-9]+),.*/\1/p' "$top/common/feature.h" | sort -n | tail -n 1)
 
 list_releases() {
     cut -d' ' -f1 "$top/tests/releases/list"

@@ -15,8 +15,8 @@
 #include "storaged/daemon_options.h"
 #include "tests/run_suite.h"
 
-#define N(table)  ((int)(sizeof(table) / sizeof *(table)))
-#define TEXT_SIZE 8192
+#define N(table) ((int)(sizeof(table) / sizeof *(table)))
+constexpr int TEXT_SIZE = 8192;
 
 #define CLIENT "[client]\n"
 #define NODE   "[node]\nid = 1\ncluster = c.conf\n"

@@ -21,7 +21,7 @@
 #include "transfer/apply/apply_impl.h"
 
 /* diff_inode.copy, from the planning of its creation until that happens. */
-#define COPY_PLANNED UINT64_MAX
+constexpr uint64_t COPY_PLANNED = UINT64_MAX;
 
 struct plan {
     struct apply *apply;      /* borrowed */

@@ -14,8 +14,8 @@
 
 /* Each changed range takes two requests. After this many, the rest of the file
  * counts as one. */
-#define RANGES_MAX       1024u
-#define GROUP_RANGES_MAX (OP_QUEUE_MAX - 32u)
+constexpr unsigned RANGES_MAX = 1024;
+constexpr unsigned GROUP_RANGES_MAX = OP_QUEUE_MAX - 32u;
 
 /* ----------------------------------------------------------------- cloning */
 

@@ -8,7 +8,7 @@
 #include "client/api/snapshot_find.h"
 #include "transfer/apply/apply_impl.h"
 
-#define PUBLISHED_CONTENT_VERSION 1u
+constexpr unsigned PUBLISHED_CONTENT_VERSION = 1;
 
 /* Snapshots have no locks, so a copy has none. */
 PROPERTY_ASSERT(RETENTION, RESTORE, DROP);

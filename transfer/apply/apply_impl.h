@@ -8,11 +8,11 @@
 #include "transfer/apply/protections.h"
 
 /* Files with at most this many extents are cloned together. */
-#define FEW_EXTENTS 64u
+constexpr unsigned FEW_EXTENTS = 64;
 
 /* A larger file that is kept gets back only the ranges that have changed, since
  * the next incremental stream contains all that is cloned. */
-#define WHOLE_SIZE_MAX (UINT64_C(1) << 20)
+constexpr uint64_t WHOLE_SIZE_MAX = UINT64_C(1) << 20;
 
 struct apply {
     const struct apply_config *config; /* borrowed */

@@ -19,7 +19,7 @@ PROPERTY_ASSERT(LEGAL_HOLD, ROLLBACK, KEEP);
 
 /* The entries of the map that received volumes leave to this cluster's clients.
  */
-#define CLIENTS_RESERVED 256u
+constexpr unsigned CLIENTS_RESERVED = 256;
 
 static int add_unlink(const struct apply *apply,
                       struct op_queue *queue,

@@ -8,7 +8,7 @@
 #include "transfer/apply/apply_impl.h"
 
 /* The most extents that one Clone replaces, and that one query returns. */
-#define REPLACED_EXTENTS_MAX 8192u
+constexpr unsigned REPLACED_EXTENTS_MAX = 8192;
 
 struct reversal {
     struct apply *apply;            /* borrowed */

@@ -10,7 +10,7 @@
 #include "transfer/apply/apply_impl.h"
 
 /* Of fs_whole_lock(), plus the realm: "revive". */
-#define MUTEX_SLOT UINT64_C(0x7265766976650000)
+constexpr uint64_t MUTEX_SLOT = 0x7265766976650000;
 
 /* Errors: -EBUSY the directory has a name, or can return from the trash */
 static int check_gone(struct meta_client *meta, uint64_t directory)

@@ -13,7 +13,7 @@
 
 #include "client/annotation/record.h"
 
-#define ANNOTATION_FORMAT 1u
+constexpr unsigned ANNOTATION_FORMAT = 1;
 
 PROPERTY_ASSERT(PERMISSIONS, RESTORE, COPY);
 PROPERTY_ASSERT(PERMISSIONS, ROLLBACK, COPY);

@@ -17,8 +17,8 @@
 #include "transfer/apply/lineage.h"
 
 /* While slots move. */
-#define RETRY_MS       30000
-#define RETRY_PAUSE_MS 100
+constexpr int RETRY_MS = 30000;
+constexpr int RETRY_PAUSE_MS = 100;
 
 /* All pointers are borrowed. */
 struct succession {

@@ -10,8 +10,8 @@
 #include "common/sorted.h"
 #include "common/terminal/path_print.h"
 
-#define BACKUPS_MAX 100000u
-#define ENCRYPTED   " (encrypted)"
+constexpr unsigned BACKUPS_MAX = 100000;
+#define ENCRYPTED " (encrypted)"
 
 DEFINE_ORDER(by_rank, struct backup, b, manifest_rank(b->manifest.id));
 

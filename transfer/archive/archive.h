@@ -11,10 +11,12 @@
 #include "transfer/archive/manifest.h"
 
 /* The files of a backup that exist. */
-#define BACKUP_HAS_FOLDER   1u
-#define BACKUP_HAS_PARTIAL  2u
-#define BACKUP_HAS_MANIFEST 4u
-#define BACKUP_HAS_EXPIRED  8u
+enum : unsigned {
+    BACKUP_HAS_FOLDER = 1,
+    BACKUP_HAS_PARTIAL = 2,
+    BACKUP_HAS_MANIFEST = 4,
+    BACKUP_HAS_EXPIRED = 8,
+};
 
 enum backup_state {
     BACKUP_COMPLETE,

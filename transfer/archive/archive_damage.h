@@ -8,7 +8,7 @@
 #include "transfer/archive/archive.h"
 
 /* A list of this length also stands for all older chains. */
-#define ARCHIVE_DAMAGE_MAX 64u
+constexpr unsigned ARCHIVE_DAMAGE_MAX = 64;
 
 /* Whether the report of verifications, which may be NULL, has the backup's
  * chain. */

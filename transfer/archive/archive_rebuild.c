@@ -8,7 +8,7 @@
 #include "common/sorted.h"
 
 /* A stray name must not cost gigabytes of memory. */
-#define PARTS_MAX (UINT32_C(1) << 24)
+constexpr uint32_t PARTS_MAX = UINT32_C(1) << 24;
 
 struct listing {
     uint64_t *ranks; /* owned: each part's index and run, as manifest_rank() */

@@ -6,7 +6,7 @@
 
 #include "transfer/archive/archive.h"
 
-#define ARCHIVE_ROTATION_MAX 32u
+constexpr unsigned ARCHIVE_ROTATION_MAX = 32;
 
 /* Whether the archive has the report's last backup, a later one, or the last
  * one of another disk. It calls archive_expect(). */

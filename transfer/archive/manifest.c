@@ -15,12 +15,12 @@
 #include "common/encoding.h"
 #include "common/sorted.h"
 
-#define VERSION 2u
-#define MAGIC   "gabion-backup"
+constexpr unsigned VERSION = 2;
+#define MAGIC "gabion-backup"
 
 #define CHECKSUM_LINE_SIZE \
     (strlen("sha256 \n") + 2 * (size_t)DIGEST_SHA256_SIZE)
-#define SEARCHED_SIZE_MAX 2048u
+constexpr unsigned SEARCHED_SIZE_MAX = 2048;
 
 void manifest_close(struct manifest *manifest)
 {

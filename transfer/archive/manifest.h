@@ -4,9 +4,9 @@
 #include "transfer/store/store.h"
 #include "transfer/stream/stream.h"
 
-#define MANIFEST_SIZE_MAX       (2u << 20)
-#define MANIFEST_RUNS_MAX       16384u
-#define MANIFEST_UNREADABLE_MAX 16384u
+constexpr unsigned MANIFEST_SIZE_MAX = 2u << 20;
+constexpr unsigned MANIFEST_RUNS_MAX = 16384;
+constexpr unsigned MANIFEST_UNREADABLE_MAX = 16384;
 
 #define MANIFEST_COMPLETE ".manifest"
 #define MANIFEST_PARTIAL  ".partial"

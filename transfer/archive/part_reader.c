@@ -9,8 +9,8 @@
 #include "common/array.h"
 
 /* A request reads ahead by a quarter of the streak, and at least this much. */
-#define AHEAD_MIN   (UINT64_C(64) << 10)
-#define STREAK_FULL (UINT64_C(4) * STORE_FILE_SIZE_MAX)
+constexpr uint64_t AHEAD_MIN = UINT64_C(64) << 10;
+constexpr uint64_t STREAK_FULL = UINT64_C(4) * STORE_FILE_SIZE_MAX;
 
 static int note_size(void *context, const char *name, uint64_t size)
 {

@@ -9,9 +9,9 @@
 
 /* A part ends at the first mark after its wanted size, and at the latest at
  * twice that size. */
-#define PART_SIZE_MIN     (64u << 10)
-#define PART_SIZE_DEFAULT (16u << 20)
-#define PART_SIZE_MAX     (128u << 20)
+constexpr unsigned PART_SIZE_MIN = 64u << 10;
+constexpr unsigned PART_SIZE_DEFAULT = 16u << 20;
+constexpr unsigned PART_SIZE_MAX = 128u << 20;
 
 struct part_writer;
 

@@ -26,11 +26,11 @@
 #include "transfer/command/read_hold.h"
 #include "transfer/replication/stream_command.h"
 
-#define KEPT_MAX 10000u
+constexpr unsigned KEPT_MAX = 10000;
 
 /* The mutexes of the jobs begin here. They belong to the cluster's root, which
  * is never replaced, removed or mirrored. */
-#define FIRST_MUTEX_SLOT (UINT64_C(0x6261636b) << 32)
+constexpr uint64_t FIRST_MUTEX_SLOT = UINT64_C(0x6261636b) << 32;
 
 struct backup_run {
     const struct command_run *run; /* borrowed */

@@ -7,8 +7,8 @@
 
 #include "cluster/snapshot/backup_job.h"
 
-#define STORED_MAX_AGE_S   (36u * 3600u)
-#define VERIFIED_MAX_AGE_S (14u * 86400u)
+constexpr unsigned STORED_MAX_AGE_S = 36u * 3600u;
+constexpr unsigned VERIFIED_MAX_AGE_S = 14u * 86400u;
 
 static const Gabion__BackupJob *find_job(const Gabion__ListSnapshotsReply *list,
                                          const char *path,

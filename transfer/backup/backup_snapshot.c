@@ -14,8 +14,8 @@
 #include "transfer/stream/stream_token.h"
 
 /* How long to try for a moment between the transfers of a nested mirror. */
-#define PATIENCE_MS 20000
-#define PAUSE_MS    2000
+constexpr int PATIENCE_MS = 20000;
+constexpr int PAUSE_MS = 2000;
 
 /* Go to a directory's parent, in the snapshot `number` or, with 0, now. The
  * result is 0 above the root, and outside what the snapshot covers. */

@@ -22,7 +22,7 @@
 #include "transfer/stream/stream_file.h"
 
 /* A chain may have more backups than a volume can have snapshots. */
-#define SNAPSHOTS_KEPT 100u
+constexpr unsigned SNAPSHOTS_KEPT = 100;
 
 struct retrieval {
     const struct command_run *run; /* borrowed */

@@ -18,12 +18,15 @@ Gabion__CarriedIdentities *carry_identities_read(const struct cluster_map *map,
 bool carry_identities_has_secrets(void);
 bool carry_identities_has_secret(const Gabion__Carried *carried);
 
-/* A stream gets no warning of a missing secret, because the last one of its
- * chain will. */
-#define CARRY_IS_QUIET 1u
-/* Revocations need no secret, because the operator has chosen the sender. */
-#define CARRY_IS_TRUSTED   2u
-#define CARRY_ONLY_REVOKES 4u
+enum : unsigned {
+    /* A stream gets no warning of a missing secret, because the last one of its
+     * chain will. */
+    CARRY_IS_QUIET = 1,
+    /* Revocations need no secret, because the operator has chosen the sender.
+     */
+    CARRY_IS_TRUSTED = 2,
+    CARRY_ONLY_REVOKES = 4,
+};
 
 /* Repeat the sender's revocations, and add and update the copies of its users.
  * Without its secret no user is copied, and its revocations count only if it is

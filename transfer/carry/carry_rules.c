@@ -24,8 +24,8 @@ PROPERTY_ASSERT(QUOTA, SEND, COPY);
 PROPERTY_ASSERT(TRASH_RULE, SEND, COPY);
 
 /* While slots move, or a shard has no leader. */
-#define RETRY_MS       30000
-#define RETRY_PAUSE_MS 100
+constexpr int RETRY_MS = 30000;
+constexpr int RETRY_PAUSE_MS = 100;
 
 /* FS_XATTR_COPIED_RULES has the keys of the copies, in little-endian order. */
 struct rule {

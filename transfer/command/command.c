@@ -8,11 +8,11 @@
 
 #include "client/api/snapshot_find.h"
 
-#define CACHE_SIZE   (UINT64_C(128) << 20)
-#define WRITEBACK_MS 1000
+constexpr uint64_t CACHE_SIZE = UINT64_C(128) << 20;
+constexpr int WRITEBACK_MS = 1000;
 
 /* Several commands in one second take the names of the following seconds. */
-#define NAMES_TRIED_MAX 600
+constexpr int NAMES_TRIED_MAX = 600;
 
 int command_find_version(const struct command_run *run,
                          const char *operand,

@@ -11,7 +11,7 @@
 #include "transfer/diff/diff.h"
 
 /* How long a call waits for the cluster. */
-#define COMMAND_TIMEOUT_MS 30000
+constexpr int COMMAND_TIMEOUT_MS = 30000;
 
 /* One run of a command. All pointers are borrowed. */
 struct command_run {

@@ -7,9 +7,11 @@
 #include "common/mix64.h"
 #include "common/random.h"
 
-#define HOLD_S   45u
-#define KEEP_S   (7u * 86400u)
-#define RENEW_MS 14000 /* out of step with the shards' checks for quiet */
+constexpr unsigned HOLD_S = 45;
+constexpr unsigned KEEP_S = 7u * 86400u;
+
+/* Out of step with the shards' checks for quiet. */
+constexpr int RENEW_MS = 14000;
 
 static int set_reader(const struct read_hold *hold,
                       Gabion__SnapshotReader reader,

@@ -15,9 +15,9 @@
 
 /* Estimated space for the rows of a copy, and for those that snapshots keep of
  * the original. */
-#define INODE_BYTES 1024u
+constexpr unsigned INODE_BYTES = 1024;
 
-#define USAGE_TIMEOUT_MS 30000
+constexpr int USAGE_TIMEOUT_MS = 30000;
 
 /* `ret_path` is empty if the directory has been removed. */
 static int find_path(const struct conversion *work,

@@ -14,8 +14,8 @@
 #include "transfer/convert/convert.h"
 
 /* Of fs_whole_lock(): "converts", and "path" plus a checksum. */
-#define SHARED_SLOT UINT64_C(0x636f6e7665727473)
-#define PATH_SLOT   UINT64_C(0x7061746800000000)
+constexpr uint64_t SHARED_SLOT = 0x636f6e7665727473;
+constexpr uint64_t PATH_SLOT = 0x7061746800000000;
 
 static int take(struct conversion *work, uint64_t slot)
 {

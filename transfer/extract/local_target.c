@@ -25,7 +25,7 @@
 #include "transfer/apply/properties.h"
 #include "transfer/stream/stream_plan.h"
 
-#define PROBLEMS_PRINTED_MAX 100u
+constexpr unsigned PROBLEMS_PRINTED_MAX = 100;
 
 /* A new filesystem has this directory. */
 #define LOST_AND_FOUND "lost+found"

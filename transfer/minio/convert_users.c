@@ -22,7 +22,7 @@
 #define NOTHING "nothing"
 
 /* Leaves room for a number in a name. */
-#define STEM_LENGTH_MAX 30u
+constexpr unsigned STEM_LENGTH_MAX = 30;
 
 /* All members are JSON objects in the arena. Those of the export may be NULL.
  */

@@ -6,7 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#define NAME_SIZE 4096u
+constexpr unsigned NAME_SIZE = 4096;
 
 #define DAMAGED "the archive is damaged: export it again"
 

@@ -8,8 +8,8 @@
 #include "common/err.h"
 
 /* Of one archive, unpacked. */
-#define EXPORT_FILES_MAX 100000u
-#define EXPORT_SIZE_MAX  (16u << 20)
+constexpr unsigned EXPORT_FILES_MAX = 100000;
+constexpr unsigned EXPORT_SIZE_MAX = 16u << 20;
 
 /* Add the files of an archive to the object `files`, as strings under their
  * names, without any folder but the last. Neither need be UTF-8.

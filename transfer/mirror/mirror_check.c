@@ -15,8 +15,8 @@
 
 /* The free space that work needs after a failover: a part of the directory's
  * size, and at least a minimum. */
-#define HEADROOM_DIVISOR 20
-#define HEADROOM_MIN     (INT64_C(16) << 20)
+constexpr int HEADROOM_DIVISOR = 20;
+constexpr int64_t HEADROOM_MIN = INT64_C(16) << 20;
 
 struct check {
     struct mirror_work *work;                 /* borrowed */

@@ -20,7 +20,7 @@
 #include "transfer/mirror/mirror_work.h"
 #include "transfer/replication/stream_command.h"
 
-#define MAX_AGE_S 7200u
+constexpr unsigned MAX_AGE_S = 7200;
 
 /* ---------------------------------------------------------------------- add */
 

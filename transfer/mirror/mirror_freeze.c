@@ -7,12 +7,12 @@
 #include "cluster/meta/ino.h"
 #include "common/clock.h"
 
-#define DRAIN_MS 60000
-#define POLL_MS  200
+constexpr int DRAIN_MS = 60000;
+constexpr int POLL_MS = 200;
 
 /* A mount that is idle for longer is about to lose its session. It would then
  * look like one that has sent its changes and has been unmounted. */
-#define IDLE_MS_MAX 10000
+constexpr int IDLE_MS_MAX = 10000;
 
 /* Get the version of a map in which the volume is draining. */
 static int find_version(const struct site *site,

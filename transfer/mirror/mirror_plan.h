@@ -6,7 +6,7 @@
 #include "transfer/stream/stream_token.h"
 
 /* With more snapshots to pull, a mirror skips to the newest. */
-#define MIRROR_BACKLOG_MAX 8u
+constexpr unsigned MIRROR_BACKLOG_MAX = 8;
 
 struct mirror_plan {
     const Gabion__Snapshot *base;   /* the source's newest that both have */

@@ -20,7 +20,7 @@
                   "promote() does not implement this rule");
 PROPERTY_TABLE(CHECK_PROMOTION)
 
-#define LOCK_TRIES 4 /* to outlast the session of a dead service */
+constexpr int LOCK_TRIES = 4; /* to outlast the session of a dead service */
 
 static const Gabion__Snapshot *find_point(const struct mirror_work *work)
 {

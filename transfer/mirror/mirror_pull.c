@@ -27,8 +27,8 @@
 #include "transfer/send/send.h"
 #include "transfer/stream/stream_file.h"
 
-#define WATCH_MS 200
-#define BURST_MS 1000 /* of unused bandwidth may be made up for */
+constexpr int WATCH_MS = 200;
+constexpr int BURST_MS = 1000; /* of unused bandwidth may be made up for */
 
 struct transfer {
     const struct mirror_pull *pull; /* borrowed */

@@ -16,11 +16,11 @@
 
 #include "transfer/mirror/mirror_pull.h"
 
-#define TICK_MS      200
-#define SCAN_MS      1000 /* for changed mirrors */
-#define POLL_MS      3000 /* for new snapshots */
-#define RETRY_MS_MAX 30000
-#define PROGRESS_MS  3000
+constexpr int TICK_MS = 200;
+constexpr int SCAN_MS = 1000; /* for changed mirrors */
+constexpr int POLL_MS = 3000; /* for new snapshots */
+constexpr int RETRY_MS_MAX = 30000;
+constexpr int PROGRESS_MS = 3000;
 
 /* Serves one mirror, with one version of its settings. */
 struct puller {

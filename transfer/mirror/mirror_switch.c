@@ -22,9 +22,9 @@
 
 #define SNAPSHOT_PREFIX  "mirror-switch"
 #define SNAPSHOT_PATTERN SNAPSHOT_PREFIX "-[0-9]*"
-#define FINAL_TRIES      3
-#define HOSTS_SIZE       512
-#define EVERY_S          3600u /* if neither site has had an interval */
+constexpr int FINAL_TRIES = 3;
+constexpr int HOSTS_SIZE = 512;
+constexpr unsigned EVERY_S = 3600; /* if neither site has had an interval */
 
 struct exchange {
     struct mirror_work *own;    /* borrowed */

@@ -18,10 +18,10 @@
 #include "transfer/receive/receive.h"
 #include "transfer/receive/receive_lost.h"
 
-#define MAP_TIMEOUT_MS 8000
-#define TIMEOUT_MS     30000
-#define CACHE_SIZE     (UINT64_C(128) << 20)
-#define WRITEBACK_MS   1000
+constexpr int MAP_TIMEOUT_MS = 8000;
+constexpr int TIMEOUT_MS = 30000;
+constexpr uint64_t CACHE_SIZE = UINT64_C(128) << 20;
+constexpr int WRITEBACK_MS = 1000;
 
 static int fetch_map(struct site *site, struct errmsg *msg)
 {

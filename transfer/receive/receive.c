@@ -13,7 +13,7 @@
 #include "transfer/send/send.h"
 
 /* Of fs_whole_lock(): "receiver". */
-#define MUTEX_SLOT UINT64_C(0x7265636569766572)
+constexpr uint64_t MUTEX_SLOT = 0x7265636569766572;
 
 static struct receiver new_receiver(const struct receive_config *config,
                                     struct receive_totals *totals,

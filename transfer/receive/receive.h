@@ -13,7 +13,7 @@
 #include "transfer/stream/stream_reader.h"
 #include "transfer/stream/stream_token.h"
 
-#define RECEIVE_NO_LOCKS 1u
+constexpr unsigned RECEIVE_NO_LOCKS = 1;
 
 /* All pointers are borrowed. */
 struct receive_config {

@@ -13,14 +13,14 @@
 #include "transfer/receive/receive_impl.h"
 
 /* These limit the memory of a batch. */
-#define BATCH_ITEMS_MAX      4096u
-#define BATCH_PROPERTIES_MAX ((size_t)8 << 20)
+constexpr unsigned BATCH_ITEMS_MAX = 4096;
+constexpr size_t BATCH_PROPERTIES_MAX = (size_t)8 << 20;
 
 /* These limit what must be sent again after a crash. The first batches are
  * smaller, so that a short transfer also resumes. */
-#define BATCH_DATA_STEP (UINT64_C(16) << 20)
-#define BATCH_DATA_SIZE (UINT64_C(64) << 20)
-#define BATCH_MS        2000
+constexpr uint64_t BATCH_DATA_STEP = UINT64_C(16) << 20;
+constexpr uint64_t BATCH_DATA_SIZE = UINT64_C(64) << 20;
+constexpr int BATCH_MS = 2000;
 
 struct finisher {
     struct pool_job job;

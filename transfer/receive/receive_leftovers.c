@@ -12,7 +12,7 @@
 #include "transfer/receive/receive_impl.h"
 
 #define XATTR_NAME STREAM_TOKEN_XATTR "-leftovers"
-#define TEXT_SIZE  16
+constexpr int TEXT_SIZE = 16;
 
 static int read_count(struct client *client,
                       uint64_t snapshot,

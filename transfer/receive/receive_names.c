@@ -10,7 +10,7 @@
 #include "transfer/receive/receive_impl.h"
 
 /* No inode has this realm (client/api/snapshot_id.h). */
-#define NEW_REALM (OBJECT_REALMS_MAX - 1)
+constexpr unsigned NEW_REALM = OBJECT_REALMS_MAX - 1;
 
 static size_t parent_of(const struct stream_plan *plan, size_t node)
 {

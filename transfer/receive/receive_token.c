@@ -15,8 +15,8 @@
 #include "transfer/receive/receive_impl.h"
 #include "transfer/send/send.h"
 
-#define VALUE_SIZE \
-    (sizeof(struct stream_token_text) + 3 * sizeof " 0123456789abcdef")
+constexpr size_t VALUE_SIZE =
+    sizeof(struct stream_token_text) + 3 * sizeof " 0123456789abcdef";
 
 struct place {
     uint64_t ino;

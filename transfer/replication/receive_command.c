@@ -15,7 +15,7 @@
 #include "transfer/replication/stream_command.h"
 #include "transfer/stream/stream_file.h"
 
-#define MAX_LOCK_S (36500u * 86400u)
+constexpr unsigned MAX_LOCK_S = 36500u * 86400u;
 
 int command_parse_lock_cap(const struct tree_call *call,
                            uint32_t *ret_cap,

@@ -18,7 +18,7 @@
 #include "gateway/store/retention_names.h"
 #include "transfer/s3/document.h"
 
-#define ENABLED GABION__S3__BUCKET__VERSIONING__ENABLED
+constexpr int ENABLED = GABION__S3__BUCKET__VERSIONING__ENABLED;
 
 /* One value of the section. All pointers are borrowed. */
 struct edit {

@@ -8,7 +8,7 @@
 #include "common/err.h"
 #include "common/memory/arena.h"
 
-#define S3_FILE_SECTIONS_MAX 10000u
+constexpr unsigned S3_FILE_SECTIONS_MAX = 10000;
 
 enum s3_kind {
     S3_KIND_POLICY,

@@ -15,20 +15,20 @@
 
 /* A job takes two round trips, so at 50 ms this allows 800 MiB/s, or 30,000
  * small files per second. Near the nodes, so much only costs memory. */
-#define WINDOW_JOBS      48u
-#define WINDOW_SIZE_MAX  (UINT64_C(80) << 20)
-#define WINDOW_SIZE_NEAR (UINT64_C(32) << 20)
+constexpr unsigned WINDOW_JOBS = 48;
+constexpr uint64_t WINDOW_SIZE_MAX = UINT64_C(80) << 20;
+constexpr uint64_t WINDOW_SIZE_NEAR = UINT64_C(32) << 20;
 
 /* The window holds only what passes in this time. All its reads share the link,
  * so on a slow one they would otherwise time out together. */
-#define WINDOW_MS         2000u
-#define WINDOW_SIZE_FIRST (UINT64_C(8) << 20)
+constexpr unsigned WINDOW_MS = 2000;
+constexpr uint64_t WINDOW_SIZE_FIRST = UINT64_C(8) << 20;
 
-#define JOB_PARTS_MAX 256u
+constexpr unsigned JOB_PARTS_MAX = 256;
 
 /* Damage to a stored frame costs all of its files, however little it has of
  * each. Several files share one only up to this total size. */
-#define SHARING_SIZE_MAX (UINT64_C(4) << 20)
+constexpr uint64_t SHARING_SIZE_MAX = UINT64_C(4) << 20;
 
 struct job {
     struct pool_job base;

@@ -9,15 +9,15 @@
 #include "transfer/apply/properties.h"
 #include "transfer/send/send_impl.h"
 
-#define FIRST_PAGE_EXTENTS 8u
-#define USUAL_RECORDS_SIZE 256u /* of a part, without its data */
-#define NEXT_PAGE_EXTENTS  256u
+constexpr unsigned FIRST_PAGE_EXTENTS = 8;
+constexpr unsigned USUAL_RECORDS_SIZE = 256; /* of a part, without its data */
+constexpr unsigned NEXT_PAGE_EXTENTS = 256;
 
 /* A frame of this size takes no further node. */
-#define FULL_SIZE ((size_t)4 << 20)
+constexpr size_t FULL_SIZE = (size_t)4 << 20;
 
 /* The cluster may move data repeatedly while it is being read. */
-#define ATTEMPTS_MAX 5u
+constexpr unsigned ATTEMPTS_MAX = 5;
 
 struct filling {
     const struct sender *sender;  /* borrowed */

@@ -80,7 +80,7 @@ struct send_part {
 /* Read up to `n` parts, of at most INSPECT_QUERIES_MAX nodes and with at most
  * SEND_SLICE_SIZE of data, into an empty frame. Large xattrs can make `*ret_n`
  * lower than `n`, but not 0. Thread-safe. */
-#define SEND_SLICE_SIZE (UINT64_C(2) << 20)
+constexpr uint64_t SEND_SLICE_SIZE = UINT64_C(2) << 20;
 MUST_CHECK int send_frame(const struct sender *sender,
                           const struct send_part *parts,
                           size_t n,

@@ -17,9 +17,9 @@
 #include "transfer/send/send_impl.h"
 
 /* Sending so much costs less than a request for the changed ranges. */
-#define SMALL_FILE_SIZE 16384u
+constexpr unsigned SMALL_FILE_SIZE = 16384;
 
-#define NEAR_MS 15
+constexpr int NEAR_MS = 15;
 
 struct survey {
     struct sender *sender; /* borrowed */

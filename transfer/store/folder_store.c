@@ -16,8 +16,8 @@
 
 #include "transfer/store/store_impl.h"
 
-#define OPEN_FOLDER (O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
-#define TEMPORARY   ".tmp"
+constexpr int OPEN_FOLDER = O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC;
+#define TEMPORARY ".tmp"
 
 struct folder_store {
     struct store store;

@@ -47,7 +47,7 @@ static const struct setting variables[] = {
     KEY("AWS_CA_BUNDLE", S3_SETTING_CA_FILE),
 };
 
-#define N_SECRET_KEYS 3u /* the first ones */
+constexpr unsigned N_SECRET_KEYS = 3; /* the first ones */
 
 static const struct setting profile_keys[] = {
     KEY("aws_access_key_id", S3_SETTING_ACCESS_KEY),

@@ -20,20 +20,20 @@
 
 #define BUCKET_FIELD "{bucket}"
 
-#define CONNECT_TIMEOUT_S 15L
-#define STALL_TIMEOUT_S   60L
-#define REDIRECTIONS_MAX  5u
-#define ERROR_SIZE_MAX    65536u
+constexpr long CONNECT_TIMEOUT_S = 15;
+constexpr long STALL_TIMEOUT_S = 60;
+constexpr unsigned REDIRECTIONS_MAX = 5;
+constexpr unsigned ERROR_SIZE_MAX = 65536;
 
 /* How long to retry. Until the server has replied as S3 does, the address is
  * more likely to be wrong. Once a call has used up the longer time, the shorter
  * one applies until the next success. */
-#define SHORT_RETRY_MS 3000
-#define RETRY_MS       180000
-#define PAUSE_MS       100
-#define PAUSE_MS_MAX   10000
+constexpr int SHORT_RETRY_MS = 3000;
+constexpr int RETRY_MS = 180000;
+constexpr int PAUSE_MS = 100;
+constexpr int PAUSE_MS_MAX = 10000;
 
-#define HASH_TEXT_SIZE ENCODING_HEX_SIZE(DIGEST_SHA256_SIZE)
+constexpr size_t HASH_TEXT_SIZE = ENCODING_HEX_SIZE(DIGEST_SHA256_SIZE);
 
 enum server_state {
     SERVER_UNKNOWN,

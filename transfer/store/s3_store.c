@@ -15,11 +15,11 @@
 #define BUCKET_CHARACTERS \
     "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_"
 
-#define BUCKET_LENGTH_MAX 255u
-#define PREFIX_LENGTH_MAX 900u
-#define KEY_LENGTH_MAX    1024u
-#define TOKEN_LENGTH_MAX  4096u
-#define DOCUMENT_SIZE_MAX (16u << 20)
+constexpr unsigned BUCKET_LENGTH_MAX = 255;
+constexpr unsigned PREFIX_LENGTH_MAX = 900;
+constexpr unsigned KEY_LENGTH_MAX = 1024;
+constexpr unsigned TOKEN_LENGTH_MAX = 4096;
+constexpr unsigned DOCUMENT_SIZE_MAX = 16u << 20;
 
 struct s3_store {
     struct store store;

@@ -10,7 +10,7 @@
 
 #include "transfer/store/store_impl.h"
 
-#define LINKS_MAX 40u /* in one path, as in Linux */
+constexpr unsigned LINKS_MAX = 40; /* in one path, as in Linux */
 
 int store_buffer_add(struct store_buffer *buffer, const void *data, size_t size)
 {

@@ -12,7 +12,7 @@
 
 #include "common/err.h"
 
-#define STORE_FILE_SIZE_MAX (256u << 20)
+constexpr unsigned STORE_FILE_SIZE_MAX = 256u << 20;
 
 /* A zeroed buffer is empty. The owner frees `data`. */
 struct store_buffer {

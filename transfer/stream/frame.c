@@ -10,14 +10,14 @@
 #include "common/crypto/digest.h"
 
 /* Higher levels cannot keep up with a local network. */
-#define COMPRESSION_LEVEL 1
+constexpr int COMPRESSION_LEVEL = 1;
 
 /* A long frame is compressed only if evenly spaced samples of it shrink. */
-#define N_SAMPLES        32u
-#define SAMPLE_SIZE      ((size_t)1024)
-#define SAMPLED_SIZE_MIN (16 * SAMPLE_SIZE * N_SAMPLES)
+constexpr unsigned N_SAMPLES = 32;
+constexpr size_t SAMPLE_SIZE = 1024;
+constexpr size_t SAMPLED_SIZE_MIN = 16 * SAMPLE_SIZE * N_SAMPLES;
 
-#define CRC32C_POLYNOMIAL UINT32_C(0x82f63b78) /* reflected */
+constexpr uint32_t CRC32C_POLYNOMIAL = 0x82f63b78; /* reflected */
 
 static int derive(const struct frame_chain *chain,
                   const uint8_t secret[STREAM_DIGEST_SIZE],

@@ -9,12 +9,12 @@
 #include "transfer/stream/stream.h"
 
 /* The stream begins with the magic, and the version in 32 bits. */
-#define FRAME_MAGIC       "GABIONRS"
-#define FRAME_MAGIC_SIZE  8u
-#define FRAME_PREFIX_SIZE 12u
+#define FRAME_MAGIC "GABIONRS"
+constexpr unsigned FRAME_MAGIC_SIZE = 8;
+constexpr unsigned FRAME_PREFIX_SIZE = 12;
 
-#define FRAME_LINK_SIZE 16u
-#define FRAME_SALT_SIZE 16u
+constexpr unsigned FRAME_LINK_SIZE = 16;
+constexpr unsigned FRAME_SALT_SIZE = 16;
 
 enum frame_flag {
     FRAME_COMPRESSED = 1,

@@ -12,8 +12,8 @@
 
 #include "transfer/stream/frame_reader.h"
 
-#define HEAD_SIZE sizeof(struct frame_head)
-#define SCAN_SIZE 16384u
+constexpr size_t HEAD_SIZE = sizeof(struct frame_head);
+constexpr unsigned SCAN_SIZE = 16384;
 
 static uint64_t find_part(const struct frame_reader *reader, uint64_t offset)
 {

@@ -7,12 +7,12 @@
 #include "common/text/size_text.h"
 
 /* A file takes about as long as this many bytes. */
-#define FILE_WEIGHT 16384u
+constexpr unsigned FILE_WEIGHT = 16384;
 
 /* The rate is the average over one to two such periods. */
-#define PERIOD_MS 8000
+constexpr int PERIOD_MS = 8000;
 
-#define LEFT_S_MAX 1e9
+constexpr double LEFT_S_MAX = 1e9;
 
 static uint64_t work_of(struct meter_amount amount)
 {

@@ -10,10 +10,10 @@
 #define RECORD_BIRTH_XATTR STREAM_TOKEN_XATTR "-birth"
 
 /* The flags of chattr(1) share a number with the permissions. */
-#define RECORD_FILE_FLAGS_SHIFT 16
+constexpr int RECORD_FILE_FLAGS_SHIFT = 16;
 
-#define RECORD_PLAN_HAS_ENCRYPTED   1u
-#define RECORD_PLAN_HAS_MANY_XATTRS 2u /* ignored */
+constexpr unsigned RECORD_PLAN_HAS_ENCRYPTED = 1;
+constexpr unsigned RECORD_PLAN_HAS_MANY_XATTRS = 2; /* ignored */
 
 /* The values are stored. */
 enum record_tag {
@@ -43,7 +43,7 @@ enum {
     RECORD_NAME_FLAGS = 15,
 };
 
-#define RECORD_TYPE_SHIFT 12 /* of S_IFMT */
+constexpr int RECORD_TYPE_SHIFT = 12; /* of S_IFMT */
 
 /* ------------------------------------------------------------ record_put.c */
 

@@ -15,7 +15,7 @@
 #include "transfer/stream/stream_plan.h"
 
 /* The end of the year 9999. */
-#define TIME_MS_MAX UINT64_C(253402300799999)
+constexpr uint64_t TIME_MS_MAX = 253402300799999;
 
 static bool require(struct record_input *input, bool holds, const char *fault)
 {

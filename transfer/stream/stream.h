@@ -18,18 +18,18 @@
 
 #include "common/err.h"
 
-#define STREAM_VERSION 3u
+constexpr unsigned STREAM_VERSION = 3;
 
 /* Adds STREAM_LOST, whole nodes, the spare, and the places of frames. */
-#define STREAM_VERSION_LOSSES 2u
+constexpr unsigned STREAM_VERSION_LOSSES = 2;
 
-#define STREAM_NAMES_MAX   (UINT32_C(1) << 30)
-#define STREAM_DEPTH_MAX   4096u /* of a directory; the root has 0 */
-#define STREAM_XATTRS_MAX  1024u
-#define STREAM_CARRIED_MAX (6u << 20)
-#define STREAM_FRAME_MAX   (24u << 20) /* bytes, before compression */
+constexpr uint32_t STREAM_NAMES_MAX = UINT32_C(1) << 30;
+constexpr unsigned STREAM_DEPTH_MAX = 4096; /* of a directory; the root has 0 */
+constexpr unsigned STREAM_XATTRS_MAX = 1024;
+constexpr unsigned STREAM_CARRIED_MAX = 6u << 20;
+constexpr unsigned STREAM_FRAME_MAX = 24u << 20; /* bytes, before compression */
 
-#define STREAM_DIGEST_SIZE 32u
+constexpr unsigned STREAM_DIGEST_SIZE = 32;
 
 /* A place in the contents. With offset 0, it is before the node's attributes.
  * All zeros: the start. */
@@ -119,7 +119,7 @@ struct stream_inode {
     ProtobufCBinaryData carried; /* proto/carried.proto; may be empty */
 };
 
-#define STREAM_CONTENT_VERSION 1u
+constexpr unsigned STREAM_CONTENT_VERSION = 1;
 
 enum stream_record_kind {
     STREAM_INODE,

@@ -13,13 +13,13 @@
 #include "common/crypto/digest.h"
 #include "common/text/utf8.h"
 
-#define POLL_MS 200
+constexpr int POLL_MS = 200;
 
 /* The most that Linux allows by default. */
-#define PIPE_SIZE (1 << 20)
+constexpr int PIPE_SIZE = 1 << 20;
 
-#define KEY_SIZE_MIN 32u
-#define KEY_SIZE_MAX 4096u
+constexpr unsigned KEY_SIZE_MIN = 32;
+constexpr unsigned KEY_SIZE_MAX = 4096;
 
 static int await(const struct stream_file *file, short events)
 {

@@ -14,7 +14,7 @@
 #include "transfer/stream/stream_plan.h"
 
 /* The memory that a record of the plan costs its user, without its texts. */
-#define PLAN_RECORD_COST 200u
+constexpr unsigned PLAN_RECORD_COST = 200;
 
 struct stream_reader {
     struct frame_reader frames;

@@ -11,8 +11,8 @@
 #include "transfer/stream/frame.h"
 #include "transfer/stream/record.h"
 
-#define HEAD_SIZE       sizeof(struct frame_head)
-#define PLAN_FRAME_SIZE ((size_t)1 << 20)
+constexpr size_t HEAD_SIZE = sizeof(struct frame_head);
+constexpr size_t PLAN_FRAME_SIZE = (size_t)1 << 20;
 
 struct stream_writer {
     struct stream_sink sink;

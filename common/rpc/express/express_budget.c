@@ -9,13 +9,13 @@
 #include "common/fd_io.h"
 #include "common/metrics.h"
 
-#define CONNECTIONS_MAX 512u
+constexpr unsigned CONNECTIONS_MAX = 512;
 
 /* They get this fraction of RLIMIT_NOFILE, while as much of it is unused. */
-#define DESCRIPTOR_DIVISOR 8u
+constexpr unsigned DESCRIPTOR_DIVISOR = 8;
 
 /* The descriptors are examined at most this often. */
-#define EXAMINE_MS 100
+constexpr int EXAMINE_MS = 100;
 
 #define FAILURES_METRIC "gabion_express_failures_total"
 

@@ -15,9 +15,9 @@
 #include "common/thread/lock_guard.h"
 
 /* A client closes its idle connections much sooner, unless it is frozen. */
-#define IDLE_MS 30000
+constexpr int IDLE_MS = 30000;
 
-#define LOG_PERIOD_MS 10000
+constexpr int LOG_PERIOD_MS = 10000;
 
 static int watch(struct express_connection *connection,
                  int operation,

@@ -15,11 +15,11 @@
 #include "common/rpc_address.h"
 
 /* The limit of each stage: getting the ticket, and using it. */
-#define STAGE_MS EXPRESS_STALL_MS
+constexpr int STAGE_MS = EXPRESS_STALL_MS;
 
 /* Beyond this round trip gRPC's cost does not matter, and one shared connection
  * uses the link better than many that each start slowly. */
-#define NEAR_US 3000
+constexpr int NEAR_US = 3000;
 
 struct express_dial {
     int64_t deadline_ms;

@@ -12,12 +12,12 @@
 #include "common/encoding.h"
 
 #define BOOT_ID_PATH "/proc/sys/kernel/random/boot_id"
-#define BOOT_ID_SIZE 39u
+constexpr unsigned BOOT_ID_SIZE = 39;
 
 /* It has room for a block, if net.core.wmem_max allows that. */
-#define SEND_BUFFER_SIZE (1 << 20)
+constexpr int SEND_BUFFER_SIZE = 1 << 20;
 
-#define SOCKET_FLAGS (SOCK_NONBLOCK | SOCK_CLOEXEC)
+constexpr int SOCKET_FLAGS = SOCK_NONBLOCK | SOCK_CLOEXEC;
 
 enum prover : uint8_t {
     CLIENT = 'c',

@@ -13,7 +13,7 @@
 #include "common/crypto/digest.h"
 #include "common/rpc/express/express_wire.h"
 
-#define EXPRESS_LOCAL_TAG_SIZE 8u
+constexpr unsigned EXPRESS_LOCAL_TAG_SIZE = 8;
 
 struct express_local_request {
     struct express_name name;

@@ -12,33 +12,33 @@
 
 /* A channel is busy from this many calls in a window. Opening a connection
  * costs about as much as it would have saved them. */
-#define BUSY_CALLS      32u
-#define BUSY_BULK_CALLS 4u
-#define WINDOW_MS       500
+constexpr unsigned BUSY_CALLS = 32;
+constexpr unsigned BUSY_BULK_CALLS = 4;
+constexpr int WINDOW_MS = 500;
 
-#define DIAL_POLL_MS 2
-#define UNUSED_MS    10000
+constexpr int DIAL_POLL_MS = 2;
+constexpr int UNUSED_MS = 10000;
 
 /* A wire that was idle for this long is checked before use, because a server
  * may have restarted meanwhile. */
-#define TRUSTED_MS 2
+constexpr int TRUSTED_MS = 2;
 
 /* Idle wires are checked this often, in case descriptors have become scarce. */
-#define YIELD_CHECK_MS 1000
+constexpr int YIELD_CHECK_MS = 1000;
 
 /* How long no wire is opened after the server had none to spare, and after it
  * has refused to have any. */
-#define BUSY_PAUSE_MS    5000
-#define REFUSED_PAUSE_MS 60000
+constexpr int BUSY_PAUSE_MS = 5000;
+constexpr int REFUSED_PAUSE_MS = 60000;
 
 /* The pause after a failure doubles within these bounds, until there has been
  * no failure for a while after its end. A long one deserves a warning. */
-#define BACKOFF_MIN_MS     5000
-#define BACKOFF_WARNING_MS 20000
-#define BACKOFF_MAX_MS     320000
-#define FORGIVEN_MS        60000
+constexpr int BACKOFF_MIN_MS = 5000;
+constexpr int BACKOFF_WARNING_MS = 20000;
+constexpr int BACKOFF_MAX_MS = 320000;
+constexpr int FORGIVEN_MS = 60000;
 
-#define LOG_PERIOD_MS 60000
+constexpr int LOG_PERIOD_MS = 60000;
 
 static bool is_busy(const struct express_pool *pool)
 {

@@ -7,8 +7,8 @@
 
 #include "common/rpc/express/express_wire.h"
 
-#define EXPRESS_POOL_WIRES_MAX 32u
-#define EXPRESS_POOL_DIALS_MAX 4u
+constexpr unsigned EXPRESS_POOL_WIRES_MAX = 32;
+constexpr unsigned EXPRESS_POOL_DIALS_MAX = 4;
 
 /* A zeroed pool is empty. All fields but the first three are private. */
 struct express_pool {

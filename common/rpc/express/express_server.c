@@ -21,17 +21,17 @@
 #include "common/thread/lock_guard.h"
 #include "common/thread/worker.h"
 
-#define TICKETS_MAX 32u
-#define TICKET_MS   2000
-#define EVENTS_MAX  32
+constexpr unsigned TICKETS_MAX = 32;
+constexpr int TICKET_MS = 2000;
+constexpr int EVENTS_MAX = 32;
 
 /* How often connections are checked while none is in use. */
-#define IDLE_CHECK_MS 2000
+constexpr int IDLE_CHECK_MS = 2000;
 
-#define TLS_HANDSHAKE_RECORD 22 /* RFC 8446, 5.1 */
+constexpr int TLS_HANDSHAKE_RECORD = 22; /* RFC 8446, 5.1 */
 
 /* The first packet of a client is no larger. */
-#define GREETING_SIZE_MAX 1024u
+constexpr unsigned GREETING_SIZE_MAX = 1024;
 
 struct issued {
     struct express_ticket ticket;

@@ -19,14 +19,14 @@
 #include "common/rpc/rpc_message.h"
 
 /* A frame of up to this size takes one read. */
-#define START_SIZE 4608u
+constexpr unsigned START_SIZE = 4608;
 
-#define SIZE_SIZE sizeof(uint32_t)
+constexpr size_t SIZE_SIZE = sizeof(uint32_t);
 
 /* The head of a frame, and the two slices of rpc_message_pack(). */
-#define PIECES_MAX 3u
+constexpr unsigned PIECES_MAX = 3;
 
-#define HEARTBEAT_STATUS 0xffffu
+constexpr unsigned HEARTBEAT_STATUS = 0xffff;
 
 /* The beginning of a body. */
 struct header {
@@ -34,8 +34,8 @@ struct header {
     uint16_t status;
 };
 
-#define BODY_SIZE_MAX \
-    (sizeof(struct header) + EXPRESS_TEXT_MAX + RPC_STREAM_FRAME_MAX)
+constexpr size_t BODY_SIZE_MAX =
+    sizeof(struct header) + EXPRESS_TEXT_MAX + RPC_STREAM_FRAME_MAX;
 
 static_assert(sizeof(struct express_name) == PSK_STREAM_IDENTITY_SIZE,
               "a name is the identity of a key");

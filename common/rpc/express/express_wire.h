@@ -34,12 +34,12 @@
  * needs a new method. */
 #define EXPRESS_TICKET_METHOD "/gabion.Rpc/Ticket"
 
-#define EXPRESS_MAGIC    "GABIONX2"
-#define EXPRESS_TEXT_MAX 500u
+#define EXPRESS_MAGIC "GABIONX2"
+constexpr unsigned EXPRESS_TEXT_MAX = 500;
 
 /* The period of heartbeats, and the silence after which a client gives up. */
-#define EXPRESS_HEARTBEAT_MS 250
-#define EXPRESS_STALL_MS     1500
+constexpr int EXPRESS_HEARTBEAT_MS = 250;
+constexpr int EXPRESS_STALL_MS = 1500;
 
 /* The right to open one connection. */
 struct express_ticket {

@@ -20,14 +20,14 @@
 #define LEAKING_VERSION "29."
 
 /* The longest pause between the connection attempts of a patient channel. */
-#define PATIENT_BACKOFF_MS 1000
+constexpr int PATIENT_BACKOFF_MS = 1000;
 
-#define CHECK_MS 250
+constexpr int CHECK_MS = 250;
 
 /* The limit for a freed dialer, in case gRPC's timers do not run. */
-#define LINGER_MS (RPC_CHANNEL_PATIENT_MS + 2000)
+constexpr int LINGER_MS = RPC_CHANNEL_PATIENT_MS + 2000;
 
-#define ARGS_MAX 32u
+constexpr unsigned ARGS_MAX = 32;
 
 /* The layout of grpc_socket_mutator_vtable in that version, whose header is not
  * installed. */

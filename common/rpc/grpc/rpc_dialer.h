@@ -13,7 +13,7 @@
 #include "common/rpc/rpc_timers.h"
 
 /* How long a patient channel may take to connect. Others have a second. */
-#define RPC_CHANNEL_PATIENT_MS 8000
+constexpr int RPC_CHANNEL_PATIENT_MS = 8000;
 
 struct rpc_dialer;
 

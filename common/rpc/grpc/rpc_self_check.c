@@ -13,14 +13,14 @@
 #include "common/rpc/grpc/rpc_texts.h"
 #include "common/rpc/grpc/rpc_tuning.h"
 
-#define REPLY_S 1
+constexpr int REPLY_S = 1;
 
 /* The listener is among the descriptors up to so many above the lowest free
  * one. */
-#define SEARCH_MARGIN 1024
+constexpr int SEARCH_MARGIN = 1024;
 
 /* The type of a TLS record that continues a handshake. */
-#define RECORD_HANDSHAKE 0x16
+constexpr int RECORD_HANDSHAKE = 0x16;
 
 /* A ClientHello of TLS 1.2 (RFC 5246, section 7.4.1.2). OpenSSL might refuse to
  * write one, depending on openssl.cnf. */

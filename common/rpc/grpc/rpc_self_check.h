@@ -3,11 +3,13 @@
 #pragma once
 
 /* Faults that the check can find; bits. */
-#define RPC_CHECK_NO_VERDICT  1u  /* the server has not replied in time */
-#define RPC_CHECK_OWN_ACCEPT  2u  /* it does not call accept4(2) */
-#define RPC_CHECK_OLD_TLS     4u  /* it admits TLS 1.2 */
-#define RPC_CHECK_SILENT      8u  /* a failed handshake is not in its log */
-#define RPC_CHECK_LOCAL_CLOCK 16u /* OpenSSL does not call time(2) */
+enum : unsigned {
+    RPC_CHECK_NO_VERDICT = 1,   /* the server has not replied in time */
+    RPC_CHECK_OWN_ACCEPT = 2,   /* it does not call accept4(2) */
+    RPC_CHECK_OLD_TLS = 4,      /* it admits TLS 1.2 */
+    RPC_CHECK_SILENT = 8,       /* a failed handshake is not in its log */
+    RPC_CHECK_LOCAL_CLOCK = 16, /* OpenSSL does not call time(2) */
+};
 
 /* Check the running server of this process that listens on `port`. This usually
  * takes a millisecond, and at most three seconds. */

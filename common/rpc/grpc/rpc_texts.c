@@ -7,15 +7,15 @@
 #include "common/clock.h"
 #include "common/log.h"
 
-#define HANDSHAKES_PERIOD_MS 1000
-#define DAMAGE_PERIOD_MS     10000
+constexpr int HANDSHAKES_PERIOD_MS = 1000;
+constexpr int DAMAGE_PERIOD_MS = 10000;
 
 #define DAMAGE_TEXT "TSI_DATA_CORRUPTED"
 
 /* Version 1.51 names damage only in its log, just before it fails the calls of
  * that connection with this text. */
 #define REMOVED_TEXT "Stream removed"
-#define REMOVED_MS   1000
+constexpr int REMOVED_MS = 1000;
 
 static atomic_bool watches_handshakes;
 static atomic_bool expects_failure;

@@ -2,11 +2,14 @@
 
 #include <stdio.h>
 
-#define POLL_MS      25 /* the queue is served only when a timer runs */
-#define REST_MS      500
-#define REST_SLOW_MS 2000 /* a slow node is queried until it has recovered */
-#define HUNG_MS      1500 /* a failure after this long was not a refusal */
-#define QUERY_MS     5000
+constexpr int POLL_MS = 25; /* the queue is served only when a timer runs */
+constexpr int REST_MS = 500;
+
+/* A slow node is queried until it has recovered. */
+constexpr int REST_SLOW_MS = 2000;
+
+constexpr int HUNG_MS = 1500; /* a failure after this long was not a refusal */
+constexpr int QUERY_MS = 5000;
 
 static void start(struct pace_query *query, int64_t now_ms)
 {

@@ -11,9 +11,9 @@
 
 /* The call has no messages. The node replies with OK or with PACE_SLOW_STATUS,
  * and tests its link if the header is PACE_LAGGING. */
-#define PACE_METHOD      "/gabion.Rpc/Pace"
-#define PACE_LAGGING     "lagging"
-#define PACE_SLOW_STATUS GRPC_STATUS_FAILED_PRECONDITION
+#define PACE_METHOD  "/gabion.Rpc/Pace"
+#define PACE_LAGGING "lagging"
+constexpr int PACE_SLOW_STATUS = GRPC_STATUS_FAILED_PRECONDITION;
 
 /* Why a query is needed, in order of urgency. */
 enum pace_need {

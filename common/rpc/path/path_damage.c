@@ -8,7 +8,7 @@
 #include "common/rpc/rpc_client_internal.h"
 #include "common/rpc/rpc_peer.h"
 
-#define REPORT_MS 3600000
+constexpr int REPORT_MS = 3600000;
 
 #define METRIC "gabion_link_damaged_messages_total"
 

@@ -11,15 +11,17 @@
 
 #include "common/container.h"
 
-#define POLL_MS 25
+constexpr int POLL_MS = 25;
 
 /* Witnesses are queried once connecting or the echo has taken this long. */
-#define DOUBT_MS 250
+constexpr int DOUBT_MS = 250;
 
-#define QUERY_MS        1500 /* the deadline of a query */
-#define QUERY_PERIOD_MS 150  /* during the echo */
-#define ECHO_MS         4500 /* then the node counts as hung */
-#define ECHO_OVERTAKEN  12u  /* a handshake and a call take four round trips */
+constexpr int QUERY_MS = 1500;       /* the deadline of a query */
+constexpr int QUERY_PERIOD_MS = 150; /* during the echo */
+constexpr int ECHO_MS = 4500;        /* then the node counts as hung */
+
+/* A handshake and a call take four round trips. */
+constexpr unsigned ECHO_OVERTAKEN = 12;
 
 static void enter(struct path_exam *exam, enum exam_state state, int64_t now_ms)
 {

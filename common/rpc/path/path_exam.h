@@ -11,7 +11,7 @@
 #include "common/rpc/path/wire_probe.h"
 #include "common/rpc/rpc_peer.h"
 
-#define PATH_WITNESSES_MAX 3u
+constexpr unsigned PATH_WITNESSES_MAX = 3;
 
 enum exam_state {
     EXAM_WIRE,   /* the wire probe runs */

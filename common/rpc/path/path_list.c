@@ -9,7 +9,7 @@
 #include "common/rpc/rpc_client_internal.h"
 
 /* How long a path is watched after its last cause. */
-#define KEEP_MS 30000
+constexpr int KEEP_MS = 30000;
 
 static void keep(struct path *path)
 {

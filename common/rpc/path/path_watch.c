@@ -23,32 +23,32 @@
 
 /* The rest between two examinations of one path. For a node that seems to be
  * down, it doubles up to DOWN_DOUBLINGS times. */
-#define REST_FAILED_MS 1000
-#define REST_FAULTY_MS 2000
-#define REST_SLOW_MS   3000
-#define DOWN_DOUBLINGS 3u
+constexpr int REST_FAILED_MS = 1000;
+constexpr int REST_FAULTY_MS = 2000;
+constexpr int REST_SLOW_MS = 3000;
+constexpr unsigned DOWN_DOUBLINGS = 3;
 
-#define PATROL_MS 2000
+constexpr int PATROL_MS = 2000;
 
 /* The budgets: one per period, after a burst. An echo costs a handshake. */
-#define EXAM_PERIOD_MS 330
-#define EXAM_BURST     12
-#define ECHO_PERIOD_MS 4000
-#define ECHO_BURST     2
+constexpr int EXAM_PERIOD_MS = 330;
+constexpr int EXAM_BURST = 12;
+constexpr int ECHO_PERIOD_MS = 4000;
+constexpr int ECHO_BURST = 2;
 
 /* A node of a large cluster patrols and examines so many times less often. Its
  * machine may run dozens of nodes, whose examinations would keep it overloaded.
  */
-#define LARGE_THRIFT 4
+constexpr int LARGE_THRIFT = 4;
 
 /* Small packets that end a probe if none is lost. */
-#define SAMPLES_BRIEF   12u
-#define SAMPLES_SUSPECT 64u
+constexpr unsigned SAMPLES_BRIEF = 12;
+constexpr unsigned SAMPLES_SUSPECT = 64;
 
 /* The losses in WIRE_SAMPLES_MAX packets with which a path stays sound, and
  * with which a lossy one becomes sound again. */
-#define LOSSES_TOLERATED 4u
-#define LOSSES_RECOVERED 1u
+constexpr unsigned LOSSES_TOLERATED = 4;
+constexpr unsigned LOSSES_RECOVERED = 1;
 
 #define FAULT_METRIC "gabion_link_fault"
 

@@ -28,7 +28,7 @@
 #include "common/rpc/rpc_request.h"
 #include "common/thread/lock_guard.h"
 
-#define METHOD_SIZE 64
+constexpr int METHOD_SIZE = 64;
 
 struct relay {
     struct rpc_client *client; /* borrowed */

@@ -24,32 +24,32 @@
 
 #include "common/clock.h"
 
-#define SAMPLE_SIZE 32u
+constexpr unsigned SAMPLE_SIZE = 32;
 
 /* Each address is tried this often. The time limit doubles each time. */
-#define CONNECT_ROUNDS 3u
-#define CONNECT_MS     250
+constexpr unsigned CONNECT_ROUNDS = 3;
+constexpr int CONNECT_MS = 250;
 
 /* A packet that is acknowledged sooner has not cost a timeout. */
-#define LOSS_MS 150
+constexpr int LOSS_MS = 150;
 
 /* A packet that only waits in a queue is repeated too. Its acknowledgement then
  * has the timestamp of the first copy, which raises the smoothed round trip by
  * an eighth of the delay. */
-#define QUEUED_RISE_US (LOSS_MS * 1000u / 8)
+constexpr unsigned QUEUED_RISE_US = LOSS_MS * 1000u / 8;
 
 /* A packet has stalled after this long, plus a few round trips. TCP has then
  * sent a large one at least three times, and a small one four times. */
-#define LARGE_STALL_MS 700
-#define SMALL_STALL_MS 2000
-#define STALL_RTTS     4
+constexpr int LARGE_STALL_MS = 700;
+constexpr int SMALL_STALL_MS = 2000;
+constexpr int STALL_RTTS = 4;
 
 /* A distant path gets only as many samples as take this long. */
-#define SAMPLING_US 3000000u
+constexpr unsigned SAMPLING_US = 3000000;
 
 /* The kernel does not signal acknowledgements, so they are polled. */
-#define POLL_MS_MIN 2
-#define POLL_MS_MAX 25
+constexpr int POLL_MS_MIN = 2;
+constexpr int POLL_MS_MAX = 25;
 
 /* Both announce 16384 bytes. */
 static const char tls_opening[] = "\x16\x03\x01\x40\x00";

@@ -12,10 +12,10 @@
 #include "common/rpc/rpc_lookup.h"
 
 /* Bytes that fill a packet at an MTU of 9216. */
-#define WIRE_LARGE_SIZE 9200u
+constexpr unsigned WIRE_LARGE_SIZE = 9200;
 
 /* After a loss, a probe sends up to this many small packets. */
-#define WIRE_SAMPLES_MAX 200u
+constexpr unsigned WIRE_SAMPLES_MAX = 200;
 
 enum wire_state {
     WIRE_CONNECTING,

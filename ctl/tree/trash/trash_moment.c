@@ -9,15 +9,15 @@
 #include "common/database_name.h"
 #include "common/sorted.h"
 
-#define SECOND_NS UINT64_C(1000000000)
+constexpr uint64_t SECOND_NS = 1000000000;
 
 /* A longer pause between two series ends a removal. Without series, an election
  * in the middle of one command must fit into it. */
-#define PAUSE_NS       (2 * SECOND_NS)
-#define BLIND_PAUSE_NS (10 * SECOND_NS)
+constexpr uint64_t PAUSE_NS = 2 * SECOND_NS;
+constexpr uint64_t BLIND_PAUSE_NS = 10 * SECOND_NS;
 
 /* A file that was written this recently may have been in use. */
-#define IN_USE_NS (60 * SECOND_NS)
+constexpr uint64_t IN_USE_NS = 60 * SECOND_NS;
 
 #define S3_RESERVED "/.gabion-s3"
 #define S3_HISTORY  S3_RESERVED "/versions/"
@@ -188,8 +188,8 @@ void trash_moment_prepare(struct trash_tree *tree)
 /* ---------------------------------------------------------------- removals */
 
 /* Besides the hashes in series, there are these two programs. */
-#define PROGRAM_UNKNOWN (-1)
-#define PROGRAM_GATEWAY (-2)
+constexpr int PROGRAM_UNKNOWN = -1;
+constexpr int PROGRAM_GATEWAY = -2;
 
 /* It grows from its last entry into the past. */
 struct removal {

@@ -15,11 +15,11 @@
 
 /* The order makes every interruption safe: nothing appears unprotected, and no
  * database without its journal. A directory's stage is its depth. */
-#define STAGE_PROTECTION 0u
-#define STAGE_JOURNALS   (SIZE_MAX - 1)
-#define STAGE_FILES      SIZE_MAX
+constexpr unsigned STAGE_PROTECTION = 0;
+constexpr size_t STAGE_JOURNALS = SIZE_MAX - 1;
+constexpr size_t STAGE_FILES = SIZE_MAX;
 
-#define OPEN_TO_ALL (S_IRGRP | S_IXGRP | S_IROTH | S_IXOTH)
+constexpr int OPEN_TO_ALL = S_IRGRP | S_IXGRP | S_IROTH | S_IXOTH;
 
 #define REFUSAL "nothing is restored without --to or --merge, because "
 

@@ -24,7 +24,7 @@ struct trash_op {
 };
 
 /* The most ops for one candidate. */
-#define TRASH_PLAN_OPS_MAX 2u
+constexpr unsigned TRASH_PLAN_OPS_MAX = 2;
 
 /* The caller zeroes it, and sets the members up to `ops`. */
 struct trash_plan {

@@ -21,14 +21,14 @@
 #include "common/thread/backoff.h"
 #include "ctl/tree/trash.h"
 
-#define KEEP_S_MAX (3650u * 86400u)
+constexpr unsigned KEEP_S_MAX = 3650u * 86400u;
 
 /* Mounts learn of the trash by their heartbeats, which are up to 5 s apart.
  * Until then they drop the data of a new file that is removed at once. */
-#define MOUNTS_LEARN_S 6u
+constexpr unsigned MOUNTS_LEARN_S = 6;
 
-#define DATING_MS      60000
-#define DATING_POLL_MS 250
+constexpr int DATING_MS = 60000;
+constexpr int DATING_POLL_MS = 250;
 
 /* What to print after a valid --keep. */
 static const char *implied_unit(const struct tree_call *call)

@@ -5,11 +5,11 @@
 #include <errno.h>
 #include <string.h>
 
-#define MAGIC   0x43524247u /* "GBRC" */
-#define VERSION 1u
+constexpr unsigned MAGIC = 0x43524247; /* "GBRC" */
+constexpr unsigned VERSION = 1;
 
 /* Offset of the payload checksums. */
-#define CHECKSUMS_AT 48u
+constexpr unsigned CHECKSUMS_AT = 48;
 
 static void put_u16(uint8_t *target, uint16_t value)
 {

@@ -36,11 +36,11 @@
 #include "common/err.h"
 #include "common/object_id.h"
 
-#define RECORD_ALIGN       64u
-#define RECORD_PAYLOAD_MAX (1u << 20)
-#define RECORD_UNITS_MAX   (RECORD_PAYLOAD_MAX / CHECKSUM_UNIT)
-#define RECORD_HEADER_MIN  52u
-#define RECORD_HEADER_MAX  (RECORD_HEADER_MIN + 4 * RECORD_UNITS_MAX)
+constexpr unsigned RECORD_ALIGN = 64;
+constexpr unsigned RECORD_PAYLOAD_MAX = 1u << 20;
+constexpr unsigned RECORD_UNITS_MAX = RECORD_PAYLOAD_MAX / CHECKSUM_UNIT;
+constexpr unsigned RECORD_HEADER_MIN = 52;
+constexpr unsigned RECORD_HEADER_MAX = RECORD_HEADER_MIN + 4 * RECORD_UNITS_MAX;
 
 enum record_type {
     RECORD_BLOCK = 1,
@@ -54,7 +54,7 @@ struct record_removal {
     uint64_t place;
 };
 
-#define RECORD_REMOVAL_SIZE 16u
+constexpr unsigned RECORD_REMOVAL_SIZE = 16;
 
 void record_removal_encode(const struct record_removal *removal,
                            uint8_t ret_bytes[RECORD_REMOVAL_SIZE]);

@@ -19,8 +19,8 @@
 
 /* Maximum iov parts per system call, and bytes per step of a search or
  * verification. */
-#define WINDOW_PARTS 64
-#define STEP_SIZE    65536u
+constexpr int WINDOW_PARTS = 64;
+constexpr unsigned STEP_SIZE = 65536;
 
 void segment_name(uint64_t number,
                   uint64_t salt,

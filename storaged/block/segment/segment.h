@@ -21,18 +21,18 @@
 #include "storaged/block/segment/record.h"
 
 /* Maximum size of a segment, in bytes. */
-#define SEGMENT_SIZE_MAX (256u << 20)
+constexpr unsigned SEGMENT_SIZE_MAX = 256u << 20;
 
 /* "<16 digits>-<16 digits>.seg" and NUL. */
-#define SEGMENT_NAME_SIZE 38u
+constexpr unsigned SEGMENT_NAME_SIZE = 38;
 
 /* An upper bound on the page or block size of any filesystem. */
-#define PAGE_LIMIT 65536u
+constexpr unsigned PAGE_LIMIT = 65536;
 
 /* A *place* encodes a segment number and an offset in one integer, with the
  * offset in the low PLACE_BITS bits. Later records of an object have greater
  * places. */
-#define PLACE_BITS 22u
+constexpr unsigned PLACE_BITS = 22;
 
 struct segment {
     uint64_t number;    /* from 1; never changes */

@@ -12,8 +12,8 @@
 
 /* A get that has waited for OVERDUE_MS skips the pause, lest its caller time
  * out. After EXPIRED_MS the caller has, or soon will. */
-#define OVERDUE_MS 2000
-#define EXPIRED_MS 10000
+constexpr int OVERDUE_MS = 2000;
+constexpr int EXPIRED_MS = 10000;
 
 struct background_gets {
     struct block_store *store; /* borrowed */

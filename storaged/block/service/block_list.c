@@ -5,7 +5,7 @@
 
 #include "cluster/validate/validate.h"
 
-#define LIST_BLOCKS_MAX 10000u
+constexpr unsigned LIST_BLOCKS_MAX = 10000;
 
 /* The parts of a reply for one block. */
 struct list_entry {

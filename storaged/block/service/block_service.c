@@ -28,23 +28,23 @@
 #include "storaged/block/service/read_ahead.h"
 #include "storaged/block/service/request_job.h"
 
-#define DELETE_OBJECTS_MAX 1024u
+constexpr unsigned DELETE_OBJECTS_MAX = 1024;
 
 /* Minimum interval between log messages about invalid requests. */
-#define REFUSED_PERIOD_MS 60000
+constexpr int REFUSED_PERIOD_MS = 60000;
 
 /* After a put has blocked a poller for PUT_SLOW_MS, puts go to the thread pool
  * for PUT_AVOID_MS. */
-#define PUT_SLOW_MS  5
-#define PUT_AVOID_MS 1000
+constexpr int PUT_SLOW_MS = 5;
+constexpr int PUT_AVOID_MS = 1000;
 
 /* Deletions that wait together share one sync. */
-#define DELETE_THREADS 16u
+constexpr unsigned DELETE_THREADS = 16;
 
 /* A put that does not fit waits at most this long while space is being freed.
  */
-#define ROOM_MS      2000
-#define ROOM_POLL_MS 10
+constexpr int ROOM_MS = 2000;
+constexpr int ROOM_POLL_MS = 10;
 
 struct room_job {
     struct pool_job job;           /* first */

@@ -18,7 +18,7 @@
 #include "storaged/block/block_store.h"
 
 /* Default number of threads for puts and gets. */
-#define BLOCK_SERVICE_THREADS 4u
+constexpr unsigned BLOCK_SERVICE_THREADS = 4;
 
 struct block_service;
 

@@ -14,8 +14,8 @@
 
 /* A fast disk delivers a small get in about the time that it takes to pass the
  * request to another thread. */
-#define SPIN_LENGTH_MAX (16u << 10)
-#define SPIN_NS         200000
+constexpr unsigned SPIN_LENGTH_MAX = 16u << 10;
+constexpr int SPIN_NS = 200000;
 
 struct attempt {
     struct block_service *service; /* borrowed */

@@ -7,7 +7,7 @@
 
 /* So many consecutive ranges of one block indicate a scan of a file that was
  * written at random, which is going to need the rest of the block too. */
-#define SCAN_RANGES 3u
+constexpr unsigned SCAN_RANGES = 3;
 
 int more_ranges_check(const Gabion__GetBlockRequest *request,
                       struct errmsg *msg)

@@ -28,44 +28,44 @@
 #include "storaged/block/direct_buf.h"
 #include "storaged/block/direct_io.h"
 
-#define STREAMS_MAX 256u
-#define IDLE_MS     5000
+constexpr unsigned STREAMS_MAX = 256;
+constexpr int IDLE_MS = 5000;
 
 /* Gets of up to this many bytes belong to no stream. */
-#define SMALL_SIZE (16u << 10)
+constexpr unsigned SMALL_SIZE = 16u << 10;
 
 /* Concurrent gets arrive up to this many stripes out of order. Once a stream is
  * read ahead, they may lead by LEAD_MAX more. */
-#define DISORDER 3u
-#define LEAD_MAX 8u
+constexpr unsigned DISORDER = 3;
+constexpr unsigned LEAD_MAX = 8;
 
 /* Read-ahead begins once the gets have advanced this often, or only once from
  * the start of the object. */
-#define ADVANCES_MIN 3u
+constexpr unsigned ADVANCES_MIN = 3;
 
 /* It begins with the first get of an object if that has this length: a whole
  * block, but one that is not worth a seek. */
-#define UNIT_SIZE (256u << 10)
+constexpr unsigned UNIT_SIZE = 256u << 10;
 
 /* A program that reads only the head of a file gets this many stripes, and its
  * turn reads no more than HEAD_SIZE. That limit is lifted for STREAMING_MS
  * after any stream has advanced, since a new object probably continues its
  * file. */
-#define HEAD_STRIPES 2u
-#define HEAD_SIZE    (1u << 20)
-#define STREAMING_MS 1000
+constexpr unsigned HEAD_STRIPES = 2;
+constexpr unsigned HEAD_SIZE = 1u << 20;
+constexpr int STREAMING_MS = 1000;
 
 /* A turn reads GROWTH times what the client has read, up to TURN_SIZE_MAX. It
  * ends after TURN_SIZE_MIN if a get of another stream has waited for WAIT_MS,
  * because that client would soon read more from other nodes instead. */
-#define GROWTH        32u
-#define TURN_SIZE_MIN (2u << 20)
-#define TURN_SIZE_MAX (8u << 20)
-#define TURN_ROWS_MAX 256u
-#define WAIT_MS       1000
+constexpr unsigned GROWTH = 32;
+constexpr unsigned TURN_SIZE_MIN = 2u << 20;
+constexpr unsigned TURN_SIZE_MAX = 8u << 20;
+constexpr unsigned TURN_ROWS_MAX = 256;
+constexpr int WAIT_MS = 1000;
 
 /* Size of the table of recently read blocks. */
-#define RECENT_SLOTS 16384u
+constexpr unsigned RECENT_SLOTS = 16384;
 
 enum stream_state {
     STREAM_FREE,

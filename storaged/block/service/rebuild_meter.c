@@ -4,9 +4,9 @@
 
 #include "common/log.h"
 
-#define PAUSE_MS_MAX    10000u
-#define RUN_BYTES_MIN   (UINT64_C(16) << 20)
-#define TOTAL_BYTES_MAX (UINT64_C(1) << 40)
+constexpr unsigned PAUSE_MS_MAX = 10000;
+constexpr uint64_t RUN_BYTES_MIN = UINT64_C(16) << 20;
+constexpr uint64_t TOTAL_BYTES_MAX = UINT64_C(1) << 40;
 
 bool rebuild_meter_add(struct rebuild_meter *meter,
                        struct rebuild_work begin,

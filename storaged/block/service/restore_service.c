@@ -24,20 +24,20 @@
 #include "storaged/block/disk_scheduler.h"
 #include "storaged/block/service/request_job.h"
 
-#define OBJECTS_MAX 1024u
+constexpr unsigned OBJECTS_MAX = 1024;
 
 /* Size of a bitmap with one bit for each stripe of the largest object. */
-#define STRIPE_WORDS (STRIPES_MAX / 64u)
+constexpr unsigned STRIPE_WORDS = STRIPES_MAX / 64u;
 
 /* So many such bitmaps fill half of the largest message. */
-#define PARTIALS_MAX 2048u
+constexpr unsigned PARTIALS_MAX = 2048;
 
 /* Timeout for the k reads of one block, and for writing one stripe. */
-#define TRANSFER_TIMEOUT_MS 5000
+constexpr int TRANSFER_TIMEOUT_MS = 5000;
 
 /* Repair pauses only between runs of this many bytes. With a repair limit, a
  * run has at most the bytes of one second. */
-#define RUN_SIZE (16u << 20)
+constexpr unsigned RUN_SIZE = 16u << 20;
 
 struct restore_service {
     struct restore_options options;

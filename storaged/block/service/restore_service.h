@@ -23,8 +23,8 @@
 #include "storaged/block/block_store.h"
 #include "storaged/block/service/rebuild_meter.h"
 
-#define RESTORE_THREADS      2u /* each serves one request at a time */
-#define RESTORE_REQUESTS_MAX 4u /* being served or waiting */
+constexpr unsigned RESTORE_THREADS = 2; /* each serves one request at a time */
+constexpr unsigned RESTORE_REQUESTS_MAX = 4; /* being served or waiting */
 
 struct restore_service;
 

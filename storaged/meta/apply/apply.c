@@ -28,7 +28,7 @@
 #include "storaged/meta/trash/rows/trash_rows.h"
 #include "storaged/meta/usage/rows/usage_change.h"
 
-#define ACK_STEP 64u
+constexpr unsigned ACK_STEP = 64;
 
 bool apply_is_fatal(int rc)
 {

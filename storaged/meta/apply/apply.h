@@ -16,7 +16,7 @@
 
 /* The newest batch version that this program can apply. Raise it with every
  * change that would make an older program apply a batch differently. */
-#define APPLY_VERSION (2u + FEATURE_LEVEL_MAX)
+constexpr unsigned APPLY_VERSION = 2u + FEATURE_LEVEL_MAX;
 
 /* The oldest batch version that fully supports the op. Version 2 is required
  * for encrypted data, Leap ops, and closing the sessions of confined clients. A

@@ -14,8 +14,8 @@
 #include "storaged/meta/usage/rows/parents.h"
 
 /* The attributes that decide who gains what from a privileged inode. */
-#define SET_ATTR_PRIVILEGES \
-    (SET_ATTR_MODE | SET_ATTR_UID | SET_ATTR_GID | SET_ATTR_SIZE)
+constexpr unsigned SET_ATTR_PRIVILEGES =
+    SET_ATTR_MODE | SET_ATTR_UID | SET_ATTR_GID | SET_ATTR_SIZE;
 
 static int check_set_attr(const Gabion__SetAttr *op,
                           const struct meta_inode *inode)

@@ -42,8 +42,8 @@
 #include "storaged/meta/db/meta_prealloc.h"
 
 /* The attributes that a commit may set. */
-#define VALID_WITH_BYTES \
-    (SET_ATTR_MODE | SET_ATTR_UID | SET_ATTR_GID | SET_ATTR_ATIME)
+constexpr unsigned VALID_WITH_BYTES =
+    SET_ATTR_MODE | SET_ATTR_UID | SET_ATTR_GID | SET_ATTR_ATIME;
 
 /* Whether the op's session may commit the object: it was created for this
  * shard, by this session or by one that has ended. A mount that has reconnected

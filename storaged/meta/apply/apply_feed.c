@@ -10,11 +10,11 @@
 
 /* A log entry gets another row after this many records. The deferred ops of a
  * message and their commit share a longer one, for feed_order_commit(). */
-#define ROW_RECORDS     256u
-#define MESSAGE_RECORDS 2048u
+constexpr unsigned ROW_RECORDS = 256;
+constexpr unsigned MESSAGE_RECORDS = 2048;
 
-#define LINKS_RECORDED_MAX      32
-#define ANNOTATION_RECORDED_MAX 1024u
+constexpr int LINKS_RECORDED_MAX = 32;
+constexpr unsigned ANNOTATION_RECORDED_MAX = 1024;
 
 static bool is_recording(const struct apply *apply)
 {

@@ -8,7 +8,7 @@
 #include "storaged/meta/apply/apply_internal.h"
 
 /* Largest file: offsets are signed 64-bit numbers. */
-#define FILE_SIZE_MAX ((uint64_t)INT64_MAX)
+constexpr uint64_t FILE_SIZE_MAX = (uint64_t)INT64_MAX;
 
 /* The bytes of the file have changed. */
 MUST_CHECK int apply_file_touch(const struct apply *apply,

@@ -17,14 +17,16 @@
 #include "storaged/meta/db/meta_range_lease.h"
 
 /* Rows of one file. */
-#define FILE_LOCKS_MAX 4096
+constexpr int FILE_LOCKS_MAX = 4096;
 
-#define TYPE_NONE      0u
-#define TYPE_SHARED    1u
-#define TYPE_EXCLUSIVE 2u
+enum : unsigned {
+    TYPE_NONE = 0,
+    TYPE_SHARED = 1,
+    TYPE_EXCLUSIVE = 2,
+};
 
 /* The byte that mounts lock for an append. flock(2) never covers it. */
-#define APPEND_BYTE 0
+constexpr int APPEND_BYTE = 0;
 
 /* Run a statement on the table, with its columns bound. */
 static int run_on_range(struct apply *apply,

@@ -42,7 +42,7 @@
 #include "storaged/meta/db/meta_extra.h"
 
 /* A depth that no valid tree reaches. */
-#define DEPTH_MAX 1000000u
+constexpr unsigned DEPTH_MAX = 1000000;
 
 static int add_attrs(struct apply *apply,
                      const struct meta_inode *inode,

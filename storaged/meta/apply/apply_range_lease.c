@@ -10,7 +10,7 @@
 
 /* Range leases of one session on one file. One for the whole file replaces
  * them. */
-#define RANGE_LEASES_MAX 256u
+constexpr unsigned RANGE_LEASES_MAX = 256;
 
 /* The leases of other sessions than the op's and `ignored`, which may be 0. */
 static sqlite3_stmt *list_others(struct apply *apply,

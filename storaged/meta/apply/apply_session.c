@@ -37,14 +37,14 @@
 #include "storaged/meta/trash/rows/trash_rows.h"
 #include "storaged/meta/usage/rows/usage_shares.h"
 
-#define RESERVE_MAX 1048576u
+constexpr unsigned RESERVE_MAX = 1048576;
 
 /* Extents that one op frees; more are left to the next. */
-#define REAP_EXTENTS_MAX 8192u
+constexpr unsigned REAP_EXTENTS_MAX = 8192;
 
 /* In the table of closed sessions those of confined clients have the client's
  * number above their own. */
-#define GONE_CLIENT_SHIFT OBJECT_REALM_SHIFT
+constexpr unsigned GONE_CLIENT_SHIFT = OBJECT_REALM_SHIFT;
 
 static int run_with_number(struct meta_db *db,
                            enum meta_statement which,

@@ -220,7 +220,7 @@ int apply_set_retention(struct apply *apply, const Gabion__SetRetention *op)
 
 /* ---------------------------------------- steps, also those of transactions */
 
-#define FIRST_VERSION 1u
+constexpr unsigned FIRST_VERSION = 1;
 
 struct meta_inode apply_new_file(const struct apply *apply,
                                  uint64_t ino,

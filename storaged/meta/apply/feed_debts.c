@@ -11,7 +11,7 @@
 #include "storaged/meta/db/meta_session_rows.h"
 
 /* A session's end records no more gaps than this. */
-#define GAPS_MAX 256
+constexpr int GAPS_MAX = 256;
 
 bool feed_debts_are_kept(const struct apply *apply)
 {

@@ -10,7 +10,7 @@
 
 #include "proto/metadata.pb-c.h"
 
-#define WHOLE_STEPS_MAX 4u
+constexpr unsigned WHOLE_STEPS_MAX = 4;
 
 /* The steps borrow from the op, and must be checked in this order. The first is
  * on the name that the op changes. */

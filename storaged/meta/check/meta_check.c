@@ -7,10 +7,10 @@
 #include "storaged/meta/check/meta_check_internal.h"
 #include "storaged/meta/db/meta_db_internal.h"
 
-#define CACHE_KIB 16384u
+constexpr unsigned CACHE_KIB = 16384;
 
 /* SQLite asks whether to go on after that many of its steps. */
-#define STEPS_PER_LOOK 100000
+constexpr int STEPS_PER_LOOK = 100000;
 
 #define ROOT "1" /* META_ROOT_INO */
 

@@ -9,7 +9,7 @@
 #include "storaged/meta/db/meta_db.h"
 
 /* Maximum number of findings that are described in text. */
-#define META_FINDINGS_MAX 100u
+constexpr unsigned META_FINDINGS_MAX = 100;
 
 struct meta_findings {
     char *texts[META_FINDINGS_MAX]; /* owned: one line each */

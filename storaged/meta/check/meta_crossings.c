@@ -8,7 +8,7 @@
 #include "storaged/meta/db/meta_db_internal.h"
 
 /* SQLite asks whether to go on after that many of its steps. */
-#define STEPS_PER_LOOK 100000
+constexpr int STEPS_PER_LOOK = 100000;
 
 /* What an entry of the list is: the list it goes to in the reply. */
 enum kind {

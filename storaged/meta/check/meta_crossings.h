@@ -11,7 +11,7 @@
 #include "storaged/meta/db/meta_db.h"
 
 /* Maximum entries per page. */
-#define META_CROSSINGS_PAGE 4096u
+constexpr unsigned META_CROSSINGS_PAGE = 4096;
 
 struct meta_crossings;
 

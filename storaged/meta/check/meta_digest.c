@@ -7,8 +7,8 @@
 #include "common/checksum.h"
 #include "storaged/meta/db/meta_db_internal.h"
 
-#define CACHE_KIB       2048u
-#define STOP_CHECK_ROWS 256u
+constexpr unsigned CACHE_KIB = 2048;
+constexpr unsigned STOP_CHECK_ROWS = 256;
 
 /* Yields one query for each table, and one for each index. The latter selects
  * only the columns of the index and repeats its condition, so SQLite reads it

@@ -18,10 +18,10 @@
 #include "storaged/sql/meta_sql.h"
 #include "storaged/sql/page_vfs.h"
 
-#define SOURCE_CACHE_KIB 256u
+constexpr unsigned SOURCE_CACHE_KIB = 256;
 
 /* Pages that one step copies. */
-#define STEP_PAGES 256
+constexpr int STEP_PAGES = 256;
 
 struct meta_copy {
     char *file; /* owned: path */

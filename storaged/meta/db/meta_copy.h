@@ -17,7 +17,7 @@
 
 /* Size of the chunks in which a copy is read and sent; the last one is
  * shorter. */
-#define META_COPY_CHUNK (1u << 20)
+constexpr unsigned META_COPY_CHUNK = 1u << 20;
 
 struct meta_copy;
 

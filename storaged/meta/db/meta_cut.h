@@ -25,7 +25,7 @@
 #include "storaged/meta/db/meta_inode.h"
 
 /* The extent rows that one op deletes from a range that it removes. */
-#define META_CUT_ROWS_MAX 8192u
+constexpr unsigned META_CUT_ROWS_MAX = 8192;
 
 /* The first cut of a file ?1 that ends after ?2. */
 #define META_CUT_QUERY                                       \

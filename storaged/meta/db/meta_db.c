@@ -26,12 +26,12 @@
 #include "storaged/meta/db/meta_inode.h"
 #include "storaged/sql/page_vfs.h"
 
-#define WRITER_CACHE_KIB 65536u
-#define OTHER_CACHE_KIB  256u
+constexpr unsigned WRITER_CACHE_KIB = 65536;
+constexpr unsigned OTHER_CACHE_KIB = 256;
 
 /* How long the final phase of a checkpoint, which blocks the writer, waits for
  * readers. */
-#define CHECKPOINT_BUSY_MS 100
+constexpr int CHECKPOINT_BUSY_MS = 100;
 
 int meta_db_run(struct meta_db *db,
                 enum meta_statement which,

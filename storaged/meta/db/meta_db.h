@@ -22,8 +22,8 @@ struct meta_db;
 struct meta_reader;
 
 /* Inode numbers: see cluster/meta/ino.h. */
-#define META_SLOT_SHIFT 53
-#define META_ROOT_INO   1u /* slot 0, sequence 1 */
+constexpr int META_SLOT_SHIFT = 53;
+constexpr unsigned META_ROOT_INO = 1; /* slot 0, sequence 1 */
 
 /* Which part of the cluster's metadata a database holds. */
 struct meta_shard_id {

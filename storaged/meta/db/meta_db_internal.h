@@ -100,10 +100,10 @@
 #include "storaged/meta/usage/rows/usage_tally.h"
 #include "storaged/sql/meta_sql.h"
 
-#define META_SEQUENCE_MAX ((1ull << INO_REALM_SHIFT) - 1)
+constexpr unsigned long long META_SEQUENCE_MAX = (1ull << INO_REALM_SHIFT) - 1;
 
 /* Number of closed sessions that are recorded individually. */
-#define META_GONE_MAX 4096
+constexpr int META_GONE_MAX = 4096;
 
 /* SQL condition for a sparse object, whose live bytes are worth moving: less
  * than half is live, and at least 64 KiB is dead. SQLite uses the partial index
@@ -359,8 +359,8 @@ struct meta_txn {
     uint32_t n_applied; /* ops of a batch, within the entry that commits it */
 };
 
-#define META_INODE_CACHE_SIZE 1024u
-#define META_INODE_MERGED_MAX 4u
+constexpr unsigned META_INODE_CACHE_SIZE = 1024;
+constexpr unsigned META_INODE_MERGED_MAX = 4;
 
 /* See meta_inode_begin_merge(). Its directories have the cache slots from
  * META_INODE_CACHE_SIZE on, which nothing evicts. */
@@ -487,7 +487,7 @@ extern const char meta_base_schema[];
 extern const char *const meta_statement_texts[META_STATEMENTS];
 
 /* The parameter of the dated statements that has the epoch. */
-#define META_EPOCH_PARAMETER 30
+constexpr int META_EPOCH_PARAMETER = 30;
 
 /* Call this when the epoch has changed. After epoch 0, the statements that
  * write rows of files are replaced by *dated* ones, which also set `born`. */

@@ -11,8 +11,8 @@
 #include "storaged/meta/db/meta_inline.h"
 
 /* What one collection may hold. */
-#define COLLECT_EXTENTS_MAX 16384u
-#define COLLECT_INLINE_MAX  (4u << 20)
+constexpr unsigned COLLECT_EXTENTS_MAX = 16384;
+constexpr unsigned COLLECT_INLINE_MAX = 4u << 20;
 
 /* Read a row of META_EXTENT_BELOW or META_EXTENT_FROM. Only the latter carries
  * the inline bytes. */

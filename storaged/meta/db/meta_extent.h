@@ -11,7 +11,7 @@
 
 struct meta_db;
 
-#define META_INLINE_MAX 16384u
+constexpr unsigned META_INLINE_MAX = 16384;
 
 struct meta_extent {
     uint64_t offset; /* in the file */

@@ -8,7 +8,7 @@
 #include "storaged/meta/db/meta_db_internal.h"
 
 /* Old rows are deleted whenever the end passes a multiple of this. */
-#define TRIM_STEP (64u << 10)
+constexpr unsigned TRIM_STEP = 64u << 10;
 
 int meta_feed_read_state(struct meta_sql *sql,
                          struct meta_feed_state *ret_state)

@@ -22,7 +22,7 @@
 #include "common/object_id.h"
 #include "proto/metadata.pb-c.h"
 
-#define META_HOLD_SWEEP_MAX 256u /* objects per HOLD_SWEEP */
+constexpr unsigned META_HOLD_SWEEP_MAX = 256; /* objects per HOLD_SWEEP */
 
 struct meta_db;
 

@@ -7,7 +7,7 @@
 #include "storaged/meta/db/meta_extent.h"
 
 /* Extents per step of the upgrade: at most 8 MiB of inline data. */
-#define UPGRADE_EXTENTS 512
+constexpr int UPGRADE_EXTENTS = 512;
 
 bool meta_inline_is_needed(const struct meta_db *db, uint64_t length)
 {

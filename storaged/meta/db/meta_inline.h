@@ -26,7 +26,7 @@ struct meta_extent;
 /* An extent up to this length is not packed for being idle: with five replicas,
  * a reference to an object would take more space than it saves
  * (docs/design/scale.md). */
-#define META_INLINE_IN_ROW_MAX 64u
+constexpr unsigned META_INLINE_IN_ROW_MAX = 64;
 
 /* Whether the bytes of a new inline extent belong in the table. */
 bool meta_inline_is_needed(const struct meta_db *db, uint64_t length);

@@ -8,9 +8,9 @@
 #include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/meta/db/meta_prealloc.h"
 
-#define ALL_COLUMNS (META_INODE_N_COLUMNS + META_INODE_N_MARK_COLUMNS)
+constexpr int ALL_COLUMNS = META_INODE_N_COLUMNS + META_INODE_N_MARK_COLUMNS;
 
-#define FILE_FLAGS_SHIFT 16
+constexpr int FILE_FLAGS_SHIFT = 16;
 
 static struct meta_inode *merged_slot(struct meta_db *db, size_t index)
 {

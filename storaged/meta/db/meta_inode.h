@@ -20,17 +20,19 @@ struct sqlite3_stmt;
     "ino, mode, nlink, uid, gid, rdev, size, allocated, atime, mtime, "    \
     "ctime, data_version, n_xattrs, parent, next_cookie, orphan, policy, " \
     "lease"
-#define META_INODE_N_COLUMNS      18
-#define META_INODE_N_MARK_COLUMNS 6
+constexpr int META_INODE_N_COLUMNS = 18;
+constexpr int META_INODE_N_MARK_COLUMNS = 6;
 
 /* After the marks come `born` and, from FEATURE_LEVEL_COHERENCE on, `birth`. */
-#define META_INODE_BIRTH_COLUMN \
-    (META_INODE_N_COLUMNS + META_INODE_N_MARK_COLUMNS + 1)
+constexpr int META_INODE_BIRTH_COLUMN =
+    META_INODE_N_COLUMNS + META_INODE_N_MARK_COLUMNS + 1;
 
 /* From FEATURE_LEVEL_NARROW on, those of meta_prealloc.h are the last. */
-#define META_INODE_UNWRITTEN_COLUMN    (META_INODE_BIRTH_COLUMN + 1)
-#define META_INODE_PREALLOCATED_COLUMN (META_INODE_BIRTH_COLUMN + 2)
-#define META_INODE_RESERVED_COLUMN     (META_INODE_BIRTH_COLUMN + 3) /* level 7 */
+constexpr int META_INODE_UNWRITTEN_COLUMN = META_INODE_BIRTH_COLUMN + 1;
+constexpr int META_INODE_PREALLOCATED_COLUMN = META_INODE_BIRTH_COLUMN + 2;
+
+/* Level 7. */
+constexpr int META_INODE_RESERVED_COLUMN = META_INODE_BIRTH_COLUMN + 3;
 
 /* From the first preallocated byte of a file to the end of the last. */
 struct meta_prealloc_span {
@@ -57,32 +59,35 @@ static inline uint64_t meta_inode_foreign_version(
 
 /* Flags of an inode: see meta_retention.h. They are stored above the 32 bits of
  * the column `mode`, so other inodes pay nothing for them. */
-#define META_INODE_RETAINED      1u /* a retained file or a pinned directory */
-#define META_INODE_HAS_RETENTION 2u /* has a row in the table `retention` */
-#define META_INODE_LOOSE         4u /* the directory's pin is loose */
-#define META_INODE_COPIED        8u /* Retention.is_copy */
+enum : unsigned {
+    META_INODE_RETAINED = 1,      /* a retained file or a pinned directory */
+    META_INODE_HAS_RETENTION = 2, /* has a row in the table `retention` */
+    META_INODE_LOOSE = 4,         /* the directory's pin is loose */
+    META_INODE_COPIED = 8,        /* Retention.is_copy */
+};
 /* The number of a directory's latest loose pin or, from feature level 5, of a
  * file's latest SetRetention. */
-#define META_INODE_PIN_SHIFT 16
-#define META_INODE_PIN_MAX   0x7fffu
+constexpr int META_INODE_PIN_SHIFT = 16;
+constexpr unsigned META_INODE_PIN_MAX = 0x7fff;
 
 /* See PinChange. A retired inode has both flags. */
-#define META_INODE_SEALED  0x100u
-#define META_INODE_RETIRED 0x200u
-#define META_INODE_SEALS   (META_INODE_SEALED | META_INODE_RETIRED)
+constexpr unsigned META_INODE_SEALED = 0x100;
+constexpr unsigned META_INODE_RETIRED = 0x200;
+constexpr unsigned META_INODE_SEALS = META_INODE_SEALED | META_INODE_RETIRED;
 
 /* The writer of `last_set` has removed the last name with a late op. */
-#define META_INODE_REMOVED_LATE 0x400u
+constexpr unsigned META_INODE_REMOVED_LATE = 0x400;
 
 /* Attr.replaced */
-#define META_INODE_REPLACED_SHIFT 11
-#define META_INODE_REPLACED       (3u << META_INODE_REPLACED_SHIFT)
+constexpr int META_INODE_REPLACED_SHIFT = 11;
+constexpr unsigned META_INODE_REPLACED = 3u << META_INODE_REPLACED_SHIFT;
 
 /* Further flags: see storaged/meta/usage/rows/parents.h. */
-#define META_INODE_COUNTED                                                   \
-    0x10u                        /* `parent` is exact, and usage includes it \
-                                  */
-#define META_INODE_IMPLIED 0x20u /* one name has no row in the table `link` */
+/* `parent` is exact, and usage includes it. */
+constexpr unsigned META_INODE_COUNTED = 0x10;
+
+/* One name has no row in the table `link`. */
+constexpr unsigned META_INODE_IMPLIED = 0x20;
 
 struct meta_inode {
     uint64_t ino;

@@ -15,8 +15,8 @@
 #include "common/err.h"
 #include "storaged/meta/db/meta_db_internal.h"
 
-#define META_JOURNALS_MAX      16384 /* those that were used last */
-#define META_JOURNAL_FILES_MAX 16384 /* rows of each */
+constexpr int META_JOURNALS_MAX = 16384;      /* those that were used last */
+constexpr int META_JOURNAL_FILES_MAX = 16384; /* rows of each */
 
 /* A copy of a row of `journal`. */
 struct meta_journal {

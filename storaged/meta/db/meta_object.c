@@ -8,7 +8,7 @@
 #include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/meta/db/meta_hold.h"
 
-#define TALLY_CAPACITY_KEPT 4096u
+constexpr unsigned TALLY_CAPACITY_KEPT = 4096;
 
 void meta_object_tally_close(struct meta_object_tally *tally)
 {

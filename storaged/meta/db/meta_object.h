@@ -30,8 +30,8 @@ struct meta_db;
 
 /* The column `unit` has ObjectInfo.is_narrow in this bit. The condition is that
  * of the index object_narrow, which needs FEATURE_LEVEL_NARROW. */
-#define META_UNIT_NARROW (INT64_C(1) << 32)
-#define META_IS_NARROW   "unit >> 32"
+constexpr int64_t META_UNIT_NARROW = INT64_C(1) << 32;
+#define META_IS_NARROW "unit >> 32"
 
 /* The changes that an op makes to one object. */
 struct meta_object_change {

@@ -9,7 +9,7 @@
 #include "storaged/meta/db/meta_db_internal.h"
 
 /* Making room takes a query for each range, so it makes room for several. */
-#define RANGES_LEFT_MAX (META_PREALLOC_RANGES_MAX - 32)
+constexpr unsigned RANGES_LEFT_MAX = META_PREALLOC_RANGES_MAX - 32;
 
 struct range {
     uint64_t from;

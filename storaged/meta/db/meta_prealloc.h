@@ -27,10 +27,10 @@
 
 struct meta_sql;
 
-#define META_PREALLOC_RANGES_MAX 256u
+constexpr unsigned META_PREALLOC_RANGES_MAX = 256;
 
 /* The largest reservation of a file. Sums of them must not overflow. */
-#define META_RESERVED_MAX (UINT64_C(1) << 50)
+constexpr uint64_t META_RESERVED_MAX = UINT64_C(1) << 50;
 
 /* Preallocate [from, to). Does nothing below FEATURE_LEVEL_NARROW. `reserves`
  * is as in Allocate of metadata.proto. */

@@ -12,7 +12,7 @@
 #include "common/err.h"
 
 /* The value of meta_inode.lease; -1 in SQL. */
-#define META_LEASE_RANGES UINT64_MAX
+constexpr uint64_t META_LEASE_RANGES = UINT64_MAX;
 
 /* The leases on the inode ?1 of other sessions than ?2 and ?3, oldest first. */
 #define META_RANGE_LEASES_OF_OTHERS                             \

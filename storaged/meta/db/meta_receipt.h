@@ -13,8 +13,10 @@
 #include "common/err.h"
 #include "storaged/meta/db/meta_db_internal.h"
 
-#define META_RECEIPT_SESSIONS_MAX 16384 /* the latest that have expired */
-#define META_RECEIPT_OPS_MAX      4096u /* the last ones of each */
+/* The latest that have expired. */
+constexpr int META_RECEIPT_SESSIONS_MAX = 16384;
+
+constexpr unsigned META_RECEIPT_OPS_MAX = 4096; /* the last ones of each */
 
 /* Make receipts of the stored results of a session that expires. */
 MUST_CHECK int meta_receipt_add_session(struct meta_db *db,

@@ -10,7 +10,7 @@
 #include "storaged/meta/db/meta_hold.h"
 #include "storaged/meta/snapshot/rows/history_list.h"
 
-#define OBJECT_NUMBER_MAX ((UINT64_C(1) << OBJECT_SHARD_SHIFT) - 1)
+constexpr uint64_t OBJECT_NUMBER_MAX = (UINT64_C(1) << OBJECT_SHARD_SHIFT) - 1;
 
 /* The range of one counter. */
 struct range {

@@ -60,7 +60,7 @@ MUST_CHECK int meta_restore(struct meta_db *db,
 
 /* From FEATURE_LEVEL_COHERENCE, this value of `by` selects shorter random
  * distances, for which the counters have room thousands of times. */
-#define META_LEAP_SHORT (UINT64_C(1) << 24)
+constexpr uint64_t META_LEAP_SHORT = UINT64_C(1) << 24;
 
 /* Apply a Leap op, inside a transaction: advance the counters of inodes,
  * objects, orphans and transactions, and in shard 0 that of sessions. The other

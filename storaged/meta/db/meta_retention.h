@@ -36,7 +36,7 @@
     "ino = ?1"
 
 /* The most periods that one op ends. */
-#define META_RETENTION_END_MAX 512u
+constexpr unsigned META_RETENTION_END_MAX = 512;
 
 /* Read a row of META_RETENTION_QUERY. */
 void meta_retention_from_row(struct sqlite3_stmt *row,

@@ -23,11 +23,11 @@ enum meta_rewrite_reason {
 
 /* An extent in an object that is shorter than this counts as a fragment of a
  * larger file. */
-#define META_FRAGMENT_MAX (256u << 10)
+constexpr unsigned META_FRAGMENT_MAX = 256u << 10;
 
 /* A file that is larger than one region has its fragments noted by region, so
  * that the rewriter does not read all its extents. */
-#define META_REGION_SIZE ((uint64_t)1 << 30)
+constexpr uint64_t META_REGION_SIZE = (uint64_t)1 << 30;
 
 /* Note the region that contains `offset`. The caller also queues the file for
  * META_REWRITE_REGIONS. Needs FEATURE_LEVEL_WHOLE_FILES. */

@@ -12,7 +12,7 @@
 #include "storaged/sql/meta_create.h"
 #include "storaged/sql/schema_check.h"
 
-#define META_APPLICATION_ID 0x4761624d /* "GabM" */
+constexpr int META_APPLICATION_ID = 0x4761624d; /* "GabM" */
 
 /* The statement that makes the root directory, where it belongs. NULL when out
  * of memory. */

@@ -14,14 +14,14 @@
 
 /* After a flush, this many transactions commit immediately. A shard that is
  * read often thus defers nothing, and its readers never wait for the writer. */
-#define EAGER_TRANSACTIONS 4u
+constexpr unsigned EAGER_TRANSACTIONS = 4;
 
 /* The limits of deferring: its duration, and the changed pages of all databases
  * of the process, which stay in memory. */
-#define DEFERRAL_MS       1000
-#define CHANGED_BYTES_MAX (8u << 20)
+constexpr int DEFERRAL_MS = 1000;
+constexpr unsigned CHANGED_BYTES_MAX = 8u << 20;
 
-#define LOCK_POLL_MS 1
+constexpr int LOCK_POLL_MS = 1;
 
 static bool is_deferring(const struct meta_db *db)
 {

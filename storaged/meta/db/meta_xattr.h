@@ -18,7 +18,7 @@ struct meta_db;
 struct sqlite3_stmt;
 
 /* With the longest name, such a row still needs no overflow page. */
-#define META_XATTR_IN_ROW_MAX 512u
+constexpr unsigned META_XATTR_IN_ROW_MAX = 512;
 
 /* Query for the long value of attribute ?2 of inode ?1. */
 #define META_XATTR_LONG_VALUE \

@@ -11,7 +11,7 @@
 #include "common/err.h"
 #include "common/object_id.h"
 
-#define RECENT_OBJECTS_MAX 8192u
+constexpr unsigned RECENT_OBJECTS_MAX = 8192;
 
 struct recent_object {
     struct object_id id;

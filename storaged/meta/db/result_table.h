@@ -16,7 +16,7 @@
 #include "storaged/sql/meta_sql.h"
 
 /* Pending rows are flushed when they take more bytes than this. */
-#define RESULT_PENDING_MAX (512u << 10)
+constexpr unsigned RESULT_PENDING_MAX = 512u << 10;
 
 struct result_key {
     uint64_t session;

@@ -11,7 +11,7 @@
 #include "storaged/meta/query/meta_read_internal.h"
 
 /* A question is dropped if it has no answer after this time. */
-#define ANSWER_MS 30000
+constexpr int ANSWER_MS = 30000;
 
 struct question {
     LIST_ENTRY(question) link;

@@ -17,7 +17,7 @@
 #include "storaged/meta/shard/shard_job.h"
 
 /* The most files of one probe. */
-#define CLOSE_PROBE_MAX 1024u
+constexpr unsigned CLOSE_PROBE_MAX = 1024;
 
 struct close_probe;
 extern const struct shard_job_type close_probe_job;

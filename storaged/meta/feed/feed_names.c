@@ -15,21 +15,21 @@
 #include "storaged/meta/query/meta_read_internal.h"
 
 /* The directory entries that one request scans. */
-#define SCANNED_MAX 262144u
+constexpr unsigned SCANNED_MAX = 262144;
 
 /* The bytes before these fields of 64 bits in an encoded FeedRecord. */
-#define INO_TAG     (4 << 3 | 1)
-#define OLD_INO_TAG (6 << 3 | 1)
+constexpr int INO_TAG = 4 << 3 | 1;
+constexpr int OLD_INO_TAG = 6 << 3 | 1;
 
 /* The start of an encoded RECORD_SLOTS. */
 #define SLOTS_TAG "\x08\x03"
 
-#define OTHERS_MAX 256u
+constexpr unsigned OTHERS_MAX = 256;
 
 /* FeedName.other takes all of `struct others` to a slot's next shard. The top
  * byte of each value tells what it is. */
-#define PAYLOAD_BYTES 7u
-#define KIND_SHIFT    (8 * PAYLOAD_BYTES)
+constexpr unsigned PAYLOAD_BYTES = 7;
+constexpr unsigned KIND_SHIFT = 8 * PAYLOAD_BYTES;
 
 enum other_kind {
     OTHER_HASH,

@@ -7,7 +7,7 @@
 #include "storaged/meta/query/meta_read_internal.h"
 
 /* A page takes no further row after this many bytes. */
-#define PAGE_BYTES (64u << 10)
+constexpr unsigned PAGE_BYTES = 64u << 10;
 
 struct page {
     const struct feed_scope *scope;

@@ -15,18 +15,18 @@
 #include "storaged/meta/shard/meta_reply.h"
 
 /* How long the recording lasts after the last request, at least and at most. */
-#define KEEP_MS_MIN INT64_C(60000)
-#define KEEP_MS_MAX (INT64_C(7) * 86400000)
+constexpr int64_t KEEP_MS_MIN = 60000;
+constexpr int64_t KEEP_MS_MAX = INT64_C(7) * 86400000;
 
-#define WAIT_MS_MAX 5000u
-#define POLLS_MAX   4096u
+constexpr unsigned WAIT_MS_MAX = 5000;
+constexpr unsigned POLLS_MAX = 4096;
 
 /* The table's size. On a full disk it grows no further than the minimum. */
-#define TABLE_BYTES_MAX (UINT64_C(32) << 20)
-#define TABLE_BYTES_MIN (UINT64_C(256) << 10)
+constexpr uint64_t TABLE_BYTES_MAX = UINT64_C(32) << 20;
+constexpr uint64_t TABLE_BYTES_MIN = UINT64_C(256) << 10;
 
 /* How often a recording shard checks its time and space. */
-#define TICK_MS 2000
+constexpr int TICK_MS = 2000;
 
 struct poll {
     struct rpc_request *rpc;   /* owned */

@@ -6,7 +6,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define BACKOFF_SET_MAX 256u
+constexpr unsigned BACKOFF_SET_MAX = 256;
 
 /* A zeroed struct is an empty set. */
 struct backoff_set {

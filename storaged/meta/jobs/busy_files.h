@@ -13,7 +13,7 @@
 #include "storaged/meta/query/meta_read_rewrite.h"
 
 /* Maximum number of files tracked at a time; further ones are handled later. */
-#define BUSY_FILES_MAX 8192u
+constexpr unsigned BUSY_FILES_MAX = 8192;
 
 /* A zeroed struct is an empty set. */
 struct busy_files {

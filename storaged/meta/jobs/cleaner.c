@@ -20,53 +20,53 @@
 #include "storaged/meta/shard/meta_reply.h"
 
 /* The polling interval, and the time after which a step begins no more work. */
-#define LOOK_MS 2000
-#define STEP_MS 1000
+constexpr int LOOK_MS = 2000;
+constexpr int STEP_MS = 1000;
 
 /* Upper bound on the delay before a sparse object is emptied. A shard is at
  * rest once no object has lost bytes for REST_MS more than that delay. */
-#define QUIET_MS_MAX 60000
-#define REST_MS      20000
+constexpr int QUIET_MS_MAX = 60000;
+constexpr int REST_MS = 20000;
 
 /* At rest, an object is emptied if this part of it is dead. Dead bytes are then
  * less than a tenth of the live ones. */
-#define REST_PART 12u
+constexpr unsigned REST_PART = 12;
 
 /* Otherwise the dead share must also be this multiple of the free share. The
  * copies are the cheaper, the more of the unused space is dead and not free. */
-#define FREE_FACTOR 4
+constexpr int FREE_FACTOR = 4;
 
 /* A survey is repeated after this multiple of its duration at the earliest. */
-#define SURVEY_PAUSE_FACTOR        200
-#define SURVEY_PAUSE_FACTOR_URGENT 10
+constexpr int SURVEY_PAUSE_FACTOR = 200;
+constexpr int SURVEY_PAUSE_FACTOR_URGENT = 10;
 
 /* How long the room of an ample cluster is cached, for each ROOM_NODES nodes.
  */
-#define ROOM_MS    10000
-#define ROOM_NODES 16u
+constexpr int ROOM_MS = 10000;
+constexpr unsigned ROOM_NODES = 16;
 
 /* A worn object of up to this part of the capacity may fit into the reserve. */
-#define RESERVE_PART 512u
+constexpr unsigned RESERVE_PART = 512;
 
 /* After a failure. A copy that some nodes refuse leaves garbage on the others,
  * so the pause grows while that lasts. Another copy may only have taken the
  * room for a moment, so waiting writers sit out the first pauses. */
-#define BACK_OFF_MS_MIN     125
-#define BACK_OFF_MS_BRIEF   500
-#define BACK_OFF_MS_AWAITED 5000
-#define BACK_OFF_MS_MAX     600000
+constexpr int BACK_OFF_MS_MIN = 125;
+constexpr int BACK_OFF_MS_BRIEF = 500;
+constexpr int BACK_OFF_MS_AWAITED = 5000;
+constexpr int BACK_OFF_MS_MAX = 600000;
 
 /* A writer that is short of room sends requests more often than this. */
-#define STEERED_MS 15000
+constexpr int STEERED_MS = 15000;
 
 /* A move of slots counts as stalled after this time without progress. */
-#define STALL_MS 5000
+constexpr int STALL_MS = 5000;
 
 /* How long unreadable data is skipped. */
-#define UNREADABLE_MS ((int64_t)600 * 1000)
+constexpr int64_t UNREADABLE_MS = (int64_t)600 * 1000;
 
 /* Objects that are emptied together. */
-#define OBJECTS_MAX 64u
+constexpr unsigned OBJECTS_MAX = 64;
 
 struct known_room {
     struct cluster_room room; /* zeros: unknown */

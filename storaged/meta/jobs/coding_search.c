@@ -6,10 +6,13 @@
 #include "common/thread/lock_guard.h"
 #include "storaged/meta/query/meta_read_census.h"
 
-#define PORTION_MS 50
-#define PAUSE_MS   200
-#define RECHECK_MS 2000 /* of data that was found, and after an error */
-#define PERIOD_MS  600000
+constexpr int PORTION_MS = 50;
+constexpr int PAUSE_MS = 200;
+
+/* Of data that was found, and after an error. */
+constexpr int RECHECK_MS = 2000;
+
+constexpr int PERIOD_MS = 600000;
 
 struct coding_search {
     struct shard_job job;

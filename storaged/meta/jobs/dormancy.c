@@ -7,7 +7,7 @@
 #include "storaged/meta/session/session_dormancy.h"
 
 /* The delay after a failure. */
-#define RETRY_MS 250
+constexpr int RETRY_MS = 250;
 
 int dormancy_submit(struct shard *shard,
                     uint64_t session,

@@ -10,15 +10,15 @@
 #include "storaged/meta/session/session_dormancy.h"
 
 /* A node is short of space below this part of a disk. */
-#define SHORT_PART 10u
+constexpr unsigned SHORT_PART = 10;
 
 /* So many nodes are queried at a time, in turn. */
-#define SAMPLE_MAX 16u
-#define SAMPLE_MS  3000
+constexpr unsigned SAMPLE_MAX = 16;
+constexpr int SAMPLE_MS = 3000;
 
 /* The interval and the timeout of the queries to shard 0. */
-#define LIST_MS 30000
-#define CALL_MS 1000
+constexpr int LIST_MS = 30000;
+constexpr int CALL_MS = 1000;
 
 static bool is_short(const struct node_space *space)
 {

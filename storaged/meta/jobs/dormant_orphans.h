@@ -8,7 +8,7 @@
 #include "storaged/meta/session/sessions.h"
 #include "storaged/meta/shard/shard_job.h"
 
-#define DORMANT_ORPHANS_MAX 64u
+constexpr unsigned DORMANT_ORPHANS_MAX = 64;
 
 /* Zero it. The members are private. */
 struct dormant_orphans {

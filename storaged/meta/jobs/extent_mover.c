@@ -16,7 +16,7 @@
 #include "storaged/meta/query/meta_read_freeing.h"
 
 /* Two threads of a leader claim objects, and may choose the same number. */
-#define CLAIMS_MAX 4u
+constexpr unsigned CLAIMS_MAX = 4;
 
 /* The next free id for a copy of the plan, and the op that claims it. */
 static int choose_object(const struct extent_mover *mover,

@@ -13,11 +13,11 @@
 #include "storaged/meta/query/meta_read_freeing.h"
 
 /* No batch begins after UPDATE_MS, because writers may wait for the cleaner. */
-#define UPDATE_MS 500
-#define CALL_MS   1000
-#define BATCH     8u
+constexpr int UPDATE_MS = 500;
+constexpr int CALL_MS = 1000;
+constexpr unsigned BATCH = 8;
 
-#define SPAN_FIELDS (sizeof(struct object_span) / sizeof(uint32_t))
+constexpr size_t SPAN_FIELDS = sizeof(struct object_span) / sizeof(uint32_t);
 
 struct batch {
     struct victim *victims[BATCH]; /* borrowed: by ascending id */

@@ -11,11 +11,11 @@
 #include "storaged/meta/snapshot/rows/history_report.h"
 
 /* The next stage may be on another shard, which has lent the objects. */
-#define HAND_OVER_MS (INT64_C(2) * GARBAGE_FRESH_MS)
+constexpr int64_t HAND_OVER_MS = INT64_C(2) * GARBAGE_FRESH_MS;
 
 /* Orphans are examined in at most so many portions. */
-#define PORTION      256u
-#define PORTIONS_MAX 64u
+constexpr unsigned PORTION = 256;
+constexpr unsigned PORTIONS_MAX = 64;
 
 static bool has_unused_orphan(const struct shard_job *job)
 {

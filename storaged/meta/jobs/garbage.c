@@ -57,30 +57,30 @@
 #include "storaged/meta/trash/trash_expiry.h"
 
 /* Most changes wake the collector. One pass serves all of this period. */
-#define WAKE_MS 250
+constexpr int WAKE_MS = 250;
 
 /* How long nodes take to erase deleted blocks if they are short of space. */
-#define ERASE_MS 300
+constexpr int ERASE_MS = 300;
 
 /* garbage_collect() polls this often, and this long. */
-#define COLLECT_POLL_MS 5
-#define COLLECT_MS      3000
+constexpr int COLLECT_POLL_MS = 5;
+constexpr int COLLECT_MS = 3000;
 
 /* While writers wait, loans take at most this part of the time. */
-#define LOANS_PART 10
+constexpr int LOANS_PART = 10;
 
-#define CALL_DEADLINE_MS 10000
+constexpr int CALL_DEADLINE_MS = 10000;
 /* How often to check for a stop while calls are in flight. */
-#define CALL_WAIT_MS 100
+constexpr int CALL_WAIT_MS = 100;
 /* Maximum waiting objects whose replies are remembered. For the rest, each pass
  * repeats the requests. */
-#define WAITING_MAX (1u << 18)
+constexpr unsigned WAITING_MAX = 1u << 18;
 
 /* How long deleted objects are remembered: a multiple of `orphan_after`, which
  * by default covers a machine that is suspended overnight, or a fixed time if
  * orphans are never deleted. */
-#define FORGOTTEN_FACTOR 8
-#define FORGOTTEN_MS     ((int64_t)24 * 3600 * 1000)
+constexpr int FORGOTTEN_FACTOR = 8;
+constexpr int64_t FORGOTTEN_MS = (int64_t)24 * 3600 * 1000;
 
 /* A node's retry state, and its call for the current portion. */
 struct target {

@@ -14,11 +14,11 @@
 
 #include "storaged/meta/shard/shard_job.h"
 
-#define GARBAGE_BATCH           1024u /* objects per DeleteObjects */
-#define GARBAGE_PERIOD_MS       1000  /* between passes, unless urged */
-#define GARBAGE_FRESH_MS        1000  /* see garbage_urge() */
-#define GARBAGE_BACK_OFF_MIN_MS 1000
-#define GARBAGE_BACK_OFF_MAX_MS 60000
+constexpr unsigned GARBAGE_BATCH = 1024; /* objects per DeleteObjects */
+constexpr int GARBAGE_PERIOD_MS = 1000;  /* between passes, unless urged */
+constexpr int GARBAGE_FRESH_MS = 1000;   /* see garbage_urge() */
+constexpr int GARBAGE_BACK_OFF_MIN_MS = 1000;
+constexpr int GARBAGE_BACK_OFF_MAX_MS = 60000;
 
 struct garbage; /* the state of the job */
 

@@ -10,10 +10,10 @@
 #include <stdint.h>
 
 /* This much garbage for each node of the cluster is worth the syncs. */
-#define GARBAGE_GATHER_NODE_SIZE (UINT64_C(16) << 20)
+constexpr uint64_t GARBAGE_GATHER_NODE_SIZE = UINT64_C(16) << 20;
 
 /* At most this many passes in a row wait. */
-#define GARBAGE_GATHER_PASSES_MAX 4u
+constexpr unsigned GARBAGE_GATHER_PASSES_MAX = 4;
 
 /* Zeroed at first. All fields are private. */
 struct garbage_gather {

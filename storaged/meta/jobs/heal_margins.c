@@ -11,8 +11,8 @@
 #include "common/thread/lock_guard.h"
 
 /* A report is built on a poller thread, so its work is limited. */
-#define OBJECTS_MAX 32768u
-#define GROUPS_MAX  256u
+constexpr unsigned OBJECTS_MAX = 32768;
+constexpr unsigned GROUPS_MAX = 256;
 
 struct survey {
     bool is_complete;   /* a round has ended since the last reset */
@@ -24,7 +24,7 @@ struct survey {
 };
 
 /* Dead nodes that were being drained. With more, status stays unknown. */
-#define DISCOUNTED_MAX 64u
+constexpr unsigned DISCOUNTED_MAX = 64;
 
 struct discounted {
     size_t n;

@@ -11,10 +11,10 @@
 #include "common/err.h"
 #include "common/rpc/rpc_client.h"
 
-#define HEAL_BACK_OFF_MIN_MS 1000
-#define HEAL_BACK_OFF_MAX_MS 30000
-#define HEAL_BUSY_MS         200
-#define HEAL_LAG_MS          500
+constexpr int HEAL_BACK_OFF_MIN_MS = 1000;
+constexpr int HEAL_BACK_OFF_MAX_MS = 30000;
+constexpr int HEAL_BUSY_MS = 200;
+constexpr int HEAL_LAG_MS = 500;
 
 struct heal_nodes;
 

@@ -8,7 +8,7 @@
 #include "proto/stubs.pb-c.h"
 #include "storaged/meta/query/meta_read_hold.h"
 
-#define DELETE_MS 10000
+constexpr int DELETE_MS = 10000;
 
 /* How many of the first `n` nodes of the list share a host, or else a zone,
  * with `node`. */

@@ -14,13 +14,13 @@
 
 /* The pass after a return reaches this much further back if it can, because the
  * start of a node is known only approximately. */
-#define RECENT_MARGIN_MS 5000
+constexpr int RECENT_MARGIN_MS = 5000;
 
 /* Between attempts to verify a node that does not report its blocks. */
-#define VERIFY_RETRY_MS 2000
+constexpr int VERIFY_RETRY_MS = 2000;
 
-#define PARKING_PAUSE_MS     1000
-#define PARKING_PAUSE_FACTOR 10
+constexpr int PARKING_PAUSE_MS = 1000;
+constexpr int PARKING_PAUSE_FACTOR = 10;
 
 /* A pass over all objects, or over recent ones. */
 struct pass {

@@ -7,7 +7,7 @@
 #include "common/array.h"
 #include "common/sorted.h"
 
-#define REPORTS_MAX 65536u
+constexpr unsigned REPORTS_MAX = 65536;
 
 bool heal_reports_push(struct heal_reports *reports, const struct object_id *id)
 {

@@ -34,10 +34,10 @@
 #include "storaged/meta/jobs/heal_work.h"
 #include "storaged/meta/jobs/instance_poll.h"
 
-#define HEAL_VERIFY_CLEAN_MS 1000
+constexpr int HEAL_VERIFY_CLEAN_MS = 1000;
 
 /* As a time since when to scan objects: all objects. */
-#define HEAL_VERIFY_ALL INT64_MIN
+constexpr int64_t HEAL_VERIFY_ALL = INT64_MIN;
 
 struct heal_verify;
 

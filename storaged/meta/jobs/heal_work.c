@@ -48,26 +48,26 @@
 #include "common/object/stripe.h"
 #include "proto/stubs.pb-c.h"
 
-#define CHECK_TIMEOUT_MS 20000
+constexpr int CHECK_TIMEOUT_MS = 20000;
 
 /* How long a node with a different map is given to catch up. */
-#define BEHIND_MS_MAX 10000
+constexpr int BEHIND_MS_MAX = 10000;
 
 /* Restoring yields to client I/O and may take long. A dead node is detected by
  * its connection. */
-#define RESTORE_TIMEOUT_MS 180000
+constexpr int RESTORE_TIMEOUT_MS = 180000;
 
 /* Limits of one RestoreBlocks request. Each ends with a sync, so it is made as
  * large as the node restores in BATCH_MS. */
-#define BATCH_BLOCKS      HEAL_BATCH
-#define BATCH_MS          4000u
-#define BATCH_BYTES_MIN   (8u << 20)
-#define BATCH_BYTES_FIRST (128u << 20)
-#define BATCH_BYTES_MAX   (256u << 20)
+constexpr unsigned BATCH_BLOCKS = HEAL_BATCH;
+constexpr unsigned BATCH_MS = 4000;
+constexpr unsigned BATCH_BYTES_MIN = 8u << 20;
+constexpr unsigned BATCH_BYTES_FIRST = 128u << 20;
+constexpr unsigned BATCH_BYTES_MAX = 256u << 20;
 
 /* For PRODUCTIVE_MS after other nodes have restored blocks, a slow node gets no
  * work, and a call to it is given up after HEAL_LAG_MS. */
-#define PRODUCTIVE_MS 5000
+constexpr int PRODUCTIVE_MS = 5000;
 
 uint32_t heal_object_all(const struct heal_object *object)
 {

@@ -11,7 +11,7 @@
 #include "storaged/meta/jobs/heal_nodes.h"
 #include "storaged/meta/query/meta_read_repair.h"
 
-#define HEAL_BATCH 256u /* objects per batch */
+constexpr unsigned HEAL_BATCH = 256; /* objects per batch */
 
 /* The nodes that a round of queries covers, for each object. */
 enum heal_scope {

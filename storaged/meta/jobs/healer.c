@@ -12,21 +12,21 @@
 #include "storaged/meta/jobs/healer_impl.h"
 
 /* Minimum time between steps. */
-#define PERIOD_MS 1000
+constexpr int PERIOD_MS = 1000;
 
 /* How often to check for nodes that have returned or restarted. */
-#define POLL_MS 2000
+constexpr int POLL_MS = 2000;
 
 /* From a node's return to the pass over the objects since then. */
-#define PASS_AFTER_RETURN_MS 60000
+constexpr int PASS_AFTER_RETURN_MS = 60000;
 
 /* The previous leader has made that pass for nodes that started earlier than
  * this before. */
-#define RECENT_START_MS ((int64_t)3 * PASS_AFTER_RETURN_MS)
+constexpr int64_t RECENT_START_MS = (int64_t)3 * PASS_AFTER_RETURN_MS;
 
 /* A batch ends once it has this many bytes, so that progress is visible and
  * newly endangered objects do not wait long. */
-#define BATCH_BYTES (1u << 30)
+constexpr unsigned BATCH_BYTES = 1u << 30;
 
 /* -------------------------------------------------------------------- speed */
 

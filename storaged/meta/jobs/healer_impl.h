@@ -9,7 +9,7 @@
 #include "storaged/meta/jobs/rate_meter.h"
 
 /* The time between passes while the layout is unchanged. */
-#define PASS_PERIOD_MS ((int64_t)24 * 3600 * 1000)
+constexpr int64_t PASS_PERIOD_MS = (int64_t)24 * 3600 * 1000;
 
 struct healer {
     struct shard_job job;

@@ -5,7 +5,7 @@
 #include "common/clock.h"
 #include "storaged/meta/query/meta_read_hold.h"
 
-#define SWEEP_MS 1000
+constexpr int SWEEP_MS = 1000;
 
 /* Apply the change, and read the holds again. */
 static int run_op(struct shard *shard,

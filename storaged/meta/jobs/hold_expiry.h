@@ -12,7 +12,7 @@
 #include "storaged/meta/shard/shard.h"
 
 /* The time between deductions, and so the most that a change of leader adds. */
-#define HOLD_EXPIRY_PERIOD_MS 600000
+constexpr int HOLD_EXPIRY_PERIOD_MS = 600000;
 
 /* Initialize with zeros. */
 struct hold_expiry {

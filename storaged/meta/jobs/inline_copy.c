@@ -10,7 +10,7 @@
 #include "storaged/meta/query/meta_read.h"
 
 /* Extents that are read at a time. */
-#define PORTION 256u
+constexpr unsigned PORTION = 256;
 
 static bool is_wrong(const struct meta_rewrite_item *note,
                      const Gabion__Extent *extent)

@@ -13,16 +13,16 @@
 #include "proto/stubs.pb-c.h"
 #include "storaged/meta/jobs/heal_nodes.h"
 
-#define TIMEOUT_MS 5000
+constexpr int TIMEOUT_MS = 5000;
 
 /* In a large cluster: the calls of a round, and how many nodes it queries in
  * turn while blocks are being written, for recent samples. */
-#define ROUND_CALLS_MAX 512u
-#define BUSY_TURNS      64u
+constexpr unsigned ROUND_CALLS_MAX = 512;
+constexpr unsigned BUSY_TURNS = 64;
 
 /* Samples kept for each node, and the least time between the older ones. */
-#define SAMPLES_MAX    64u
-#define SAMPLE_STEP_MS 1500
+constexpr unsigned SAMPLES_MAX = 64;
+constexpr int SAMPLE_STEP_MS = 1500;
 
 /* All blocks that the node had stored at `ms` are below `log_end`. */
 struct sample {

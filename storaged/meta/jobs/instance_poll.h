@@ -18,7 +18,7 @@
 #include "common/rpc/rpc_client.h"
 
 /* Minimum time between two rounds of queries. */
-#define INSTANCE_POLL_PERIOD_MS 500
+constexpr int INSTANCE_POLL_PERIOD_MS = 500;
 
 struct instance_poll;
 

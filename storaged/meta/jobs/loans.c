@@ -10,13 +10,13 @@
 #include "storaged/meta/query/meta_read_repair.h"
 #include "storaged/meta/shard/shard_job.h"
 
-#define BATCH CLASSIFY_OBJECTS_MAX
+constexpr unsigned BATCH = CLASSIFY_OBJECTS_MAX;
 
 /* The pause between passes doubles within these bounds while they end nothing.
  * It is also at least this multiple of the last pass's duration. */
-#define PAUSE_MIN_MS 2000
-#define PAUSE_MAX_MS 30000
-#define PAUSE_FACTOR 10
+constexpr int PAUSE_MIN_MS = 2000;
+constexpr int PAUSE_MAX_MS = 30000;
+constexpr int PAUSE_FACTOR = 10;
 
 struct pass {
     struct shard *shard;              /* borrowed */

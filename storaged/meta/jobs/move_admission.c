@@ -11,22 +11,22 @@
 #include "common/thread/lock_guard.h"
 
 /* The headroom is a tenth, within these limits. */
-#define HEADROOM_MIN (UINT64_C(16) << 20)
-#define HEADROOM_MAX (UINT64_C(256) << 30)
+constexpr uint64_t HEADROOM_MIN = UINT64_C(16) << 20;
+constexpr uint64_t HEADROOM_MAX = UINT64_C(256) << 30;
 
 /* The part of the default reserve that space_take() grants. */
-#define RESERVE_DIVISOR 400u
-#define RESERVE_MAX     (UINT64_C(256) << 20)
+constexpr unsigned RESERVE_DIVISOR = 400;
+constexpr uint64_t RESERVE_MAX = UINT64_C(256) << 20;
 
 /* The nodes of a list fill evenly, so few of its spares are queried. */
-#define SAMPLE_MAX 12u
+constexpr unsigned SAMPLE_MAX = 12;
 
 /* How long a figure is used. A node that has not replied is left alone for a
  * multiple of the time that the query took. */
-#define FIGURE_MS      100
-#define SILENCE_FACTOR 5
+constexpr int FIGURE_MS = 100;
+constexpr int SILENCE_FACTOR = 5;
 
-#define WARNING_MS 600000
+constexpr int WARNING_MS = 600000;
 
 /* Nodes of the copy's list that are not dead. */
 struct sample {

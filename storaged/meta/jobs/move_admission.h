@@ -8,7 +8,7 @@
 #include "cluster/map/cluster_space.h"
 #include "storaged/meta/jobs/move_set.h"
 
-#define MOVE_FIGURES 256u
+constexpr unsigned MOVE_FIGURES = 256;
 
 /* The recent figures of other nodes, which all moves of a node share. All
  * members are private. */

@@ -14,10 +14,10 @@
 /* Finding followers reads all extents of a source. After so many, only sources
  * with more live bytes than their size are still searched. Unsharing any other
  * cannot take more space than the source itself. */
-#define SEARCHED_MAX 16384u
+constexpr unsigned SEARCHED_MAX = 16384;
 
 /* Limits the memory. Further followers get a copy of their own later. */
-#define EXTENTS_MAX (1u << 20)
+constexpr unsigned EXTENTS_MAX = 1u << 20;
 
 /* Bytes of a source that are copied, and the first piece that has them. */
 struct range {

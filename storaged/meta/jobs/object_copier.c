@@ -14,16 +14,16 @@
 
 /* After a stripe of a copy that can wait, such copies pause for this multiple
  * of its time, unless no client has been active for CLIENT_MS. */
-#define PAUSE_FACTOR 40
-#define PAUSE_MS_MAX 3000
-#define CLIENT_MS    2000
-#define POLL_MS      100
+constexpr int PAUSE_FACTOR = 40;
+constexpr int PAUSE_MS_MAX = 3000;
+constexpr int CLIENT_MS = 2000;
+constexpr int POLL_MS = 100;
 
 /* A plan of up to this size is read in the order of its objects. One read
  * covers pieces with small gaps between them. */
-#define GATHERED_MAX (8u << 20)
-#define GAP_MAX      (32u << 10)
-#define SPAN_MAX     (1u << 20)
+constexpr unsigned GATHERED_MAX = 8u << 20;
+constexpr unsigned GAP_MAX = 32u << 10;
+constexpr unsigned SPAN_MAX = 1u << 20;
 
 struct object_copier {
     struct object_copier_config config;

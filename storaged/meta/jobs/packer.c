@@ -16,14 +16,14 @@
 #include "storaged/meta/query/meta_read_inline.h"
 
 /* Extents that are read at a time. */
-#define PORTION 256u
+constexpr unsigned PORTION = 256;
 
 /* Extents that are sorted together. Their inode numbers are close, as those of
  * the files of a directory usually are. */
-#define WINDOW 8192u
+constexpr unsigned WINDOW = 8192;
 
 /* Extents that packer_run_files() moves at most. */
-#define REQUESTED_MAX 65536u
+constexpr unsigned REQUESTED_MAX = 65536;
 
 /* The extents to pack: those of a part of the scan, or of requested files. */
 struct window {

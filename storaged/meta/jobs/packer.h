@@ -17,10 +17,10 @@
 
 /* Files wait until those of their realm and policy have this many bytes. The
  * blocks and rows of a smaller object would cost much of what it saves. */
-#define PACK_SIZE_MIN (64u << 10)
+constexpr unsigned PACK_SIZE_MIN = 64u << 10;
 
 /* A pack is assembled in memory. */
-#define PACK_SIZE_MAX (4u << 20)
+constexpr unsigned PACK_SIZE_MAX = 4u << 20;
 
 /* One scan of a shard's inline data. All pointers are borrowed. */
 struct packer_scan {

@@ -4,10 +4,10 @@
 #include "common/thread/lock_guard.h"
 
 /* Speed is measured over one or two of these. */
-#define STRETCH_MS 20000
+constexpr int STRETCH_MS = 20000;
 
 /* What has been done in less time says nothing about speed. */
-#define SHORT_MS 1000u
+constexpr unsigned SHORT_MS = 1000;
 
 void rate_meter_init(struct rate_meter *rate_meter)
 {

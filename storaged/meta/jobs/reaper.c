@@ -16,30 +16,30 @@
 #include "storaged/meta/snapshot/rows/history_report.h"
 
 /* Maximum orphans per log entry, because other ops wait for it. */
-#define PORTION 64u
+constexpr unsigned PORTION = 64;
 static_assert(PORTION <= DORMANT_ORPHANS_MAX);
 
 /* Entries made in one step. */
-#define ENTRIES_MAX 1024u
+constexpr unsigned ENTRIES_MAX = 1024;
 
 /* Time limit for the orphans in one step, so that sessions expire on time. */
-#define REAP_MS 2000
+constexpr int REAP_MS = 2000;
 
 /* Time limit for the cuts in one step. */
-#define CUTS_MS 500
+constexpr int CUTS_MS = 500;
 
 /* Time limit for pruning the history in one step. */
-#define PRUNE_MS 500
+constexpr int PRUNE_MS = 500;
 
 /* Time limit for expiring sessions in one step. */
-#define EXPIRE_MS 500
+constexpr int EXPIRE_MS = 500;
 
 /* The pause between steps while a writer waits. */
-#define URGED_MS 50
+constexpr int URGED_MS = 50;
 
 /* A longer gap between steps means that the process or machine was stopped, or
  * that nothing could be committed, which also blocks heartbeats. */
-#define LATE_MS (REAPER_PERIOD_MS + REAP_MS + PRUNE_MS + 2000)
+constexpr int LATE_MS = REAPER_PERIOD_MS + REAP_MS + PRUNE_MS + 2000;
 
 struct reaper {
     struct shard_job job;

@@ -16,7 +16,7 @@
 
 #include "storaged/meta/shard/shard_job.h"
 
-#define REAPER_PERIOD_MS 1000
+constexpr int REAPER_PERIOD_MS = 1000;
 
 extern const struct shard_job_type reaper_job;
 

@@ -12,25 +12,25 @@
 #include "storaged/meta/check/meta_digest.h"
 #include "storaged/meta/shard/meta_reply.h"
 
-#define PERIOD_MIN_MS 5000
-#define PERIOD_MAX_MS ((int64_t)24 * 3600 * 1000)
+constexpr int PERIOD_MIN_MS = 5000;
+constexpr int64_t PERIOD_MAX_MS = (int64_t)24 * 3600 * 1000;
 
 /* From the start to the first comparison. The shards of a node take turns. */
-#define FIRST_DELAY_MS   60000
-#define SHARD_STAGGER_MS 15000
+constexpr int FIRST_DELAY_MS = 60000;
+constexpr int SHARD_STAGGER_MS = 15000;
 
-#define IDLE_MS 5000 /* between checks whether a comparison is due */
-#define POLL_MS 250  /* between polls of the other replicas */
+constexpr int IDLE_MS = 5000; /* between checks whether a comparison is due */
+constexpr int POLL_MS = 250;  /* between polls of the other replicas */
 
 /* How long to wait for replicas that have not applied the op yet. */
-#define LAGGARD_WAIT_MS 10000
+constexpr int LAGGARD_WAIT_MS = 10000;
 
-#define NONE      GABION__COMPARE_STATE__COMPARE_NONE
-#define DIGESTING GABION__COMPARE_STATE__COMPARE_DIGESTING
-#define WAITING   GABION__COMPARE_STATE__COMPARE_WAITING
-#define EQUAL     GABION__COMPARE_STATE__COMPARE_EQUAL
-#define DIFFERENT GABION__COMPARE_STATE__COMPARE_DIFFERENT
-#define UNDECIDED GABION__COMPARE_STATE__COMPARE_UNDECIDED
+constexpr int NONE = GABION__COMPARE_STATE__COMPARE_NONE;
+constexpr int DIGESTING = GABION__COMPARE_STATE__COMPARE_DIGESTING;
+constexpr int WAITING = GABION__COMPARE_STATE__COMPARE_WAITING;
+constexpr int EQUAL = GABION__COMPARE_STATE__COMPARE_EQUAL;
+constexpr int DIFFERENT = GABION__COMPARE_STATE__COMPARE_DIFFERENT;
+constexpr int UNDECIDED = GABION__COMPARE_STATE__COMPARE_UNDECIDED;
 
 /* This replica's part in a comparison, as in CompareReplicasReply. */
 struct outcome {

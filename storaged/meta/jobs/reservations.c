@@ -21,21 +21,21 @@
 #include "storaged/state/set_aside.h"
 
 /* A claim that its mount has not ended lasts this long. */
-#define CLAIM_MS   20000
-#define CLAIMS_MAX 64u
+constexpr int CLAIM_MS = 20000;
+constexpr unsigned CLAIMS_MAX = 64;
 
 /* The time between rounds that no request causes grows with the nodes. */
-#define PAUSE_NODE_MS 4
-#define PAUSE_MIN_MS  200
-#define PAUSE_MAX_MS  20000
+constexpr int PAUSE_NODE_MS = 4;
+constexpr int PAUSE_MIN_MS = 200;
+constexpr int PAUSE_MAX_MS = 20000;
 
 /* The first retry for a node that lacks its figure. */
-#define RETRY_MS 1000
+constexpr int RETRY_MS = 1000;
 
 /* Reading the reservations takes at most this fraction of the time. */
-#define READ_DIVISOR 20
+constexpr int READ_DIVISOR = 20;
 
-#define CALL_MS 500
+constexpr int CALL_MS = 500;
 
 struct claim {
     uint64_t session;

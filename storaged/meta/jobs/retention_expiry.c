@@ -7,10 +7,10 @@
 #include "storaged/meta/query/meta_read_retention.h"
 #include "storaged/meta/shard/shard.h"
 
-#define RUN_MS 1000
+constexpr int RUN_MS = 1000;
 
 /* The agreed time may step, or come back after a disagreement. */
-#define WAIT_MS_MAX 10000
+constexpr int WAIT_MS_MAX = 10000;
 
 int64_t retention_expiry_now_ms(struct agreed_time *time)
 {

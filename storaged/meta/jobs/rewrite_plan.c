@@ -9,13 +9,13 @@
 #include "storaged/meta/jobs/tier_scan.h"
 
 /* Pieces of a file that are read at a time. */
-#define PORTION 128u
+constexpr unsigned PORTION = 128;
 
-#define REWRITE_TIERS (META_REWRITE_HOT | META_REWRITE_COLD)
+constexpr int REWRITE_TIERS = META_REWRITE_HOT | META_REWRITE_COLD;
 
 /* The mean length below which a sweep merges fragments. A write adds two, so a
  * sweep copies at most twice this much for each. */
-#define SWEEP_MEAN_MAX (64u << 10)
+constexpr unsigned SWEEP_MEAN_MAX = 64u << 10;
 
 /* ------------------------------------------------------------------ objects */
 

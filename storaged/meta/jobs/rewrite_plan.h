@@ -10,11 +10,11 @@
 
 /* Maximum pieces per plan. Moving this many blocks the shard for a few
  * milliseconds. */
-#define REWRITE_PIECES_MAX 1024u
+constexpr unsigned REWRITE_PIECES_MAX = 1024;
 
 /* Minimum number of consecutive fragments that is worth merging. Fragments that
  * are adjacent in their object count as one. */
-#define REWRITE_FRAGMENTS_MIN 8u
+constexpr unsigned REWRITE_FRAGMENTS_MIN = 8;
 
 struct rewrite_plan {
     struct objio_policy policy; /* of the new object */

@@ -23,32 +23,32 @@
 #include "storaged/state/data_keys.h"
 
 /* The minimum time between steps, and the polling interval. */
-#define PERIOD_MS 1000
-#define LOOK_MS   2000
+constexpr int PERIOD_MS = 1000;
+constexpr int LOOK_MS = 2000;
 
 /* Upper bound on the time between scans of the rewrite queue. */
-#define QUIET_MS_MAX 60000
+constexpr int QUIET_MS_MAX = 60000;
 
 /* The time that a step spends on tiers before files get their turn. */
-#define EMPTYING_MS 20000
+constexpr int EMPTYING_MS = 20000;
 
 /* The time that a scan spends on the sweep of one file. */
-#define SWEEP_MS 20000
+constexpr int SWEEP_MS = 20000;
 
 /* After a failure. A copy that some nodes refuse leaves orphans on the others,
  * so the pause grows while that lasts. */
-#define BACK_OFF_MS     10000
-#define BACK_OFF_MS_MAX 600000
+constexpr int BACK_OFF_MS = 10000;
+constexpr int BACK_OFF_MS_MAX = 600000;
 
 /* How long unreadable data is skipped. */
-#define UNREADABLE_MS ((int64_t)600 * 1000)
+constexpr int64_t UNREADABLE_MS = (int64_t)600 * 1000;
 
 /* Scans that skip the files for which no pack could be stored. */
-#define UNPACKABLE_SCANS 3
+constexpr int UNPACKABLE_SCANS = 3;
 
 /* How long PackFile requests are refused for a realm and policy whose pack
  * could not be stored. */
-#define REFUSAL_MS 5000
+constexpr int REFUSAL_MS = 5000;
 
 struct rewriter {
     struct shard_job job;

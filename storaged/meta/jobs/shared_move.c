@@ -17,11 +17,11 @@
 
 /* A borrower searches this long for the owner's leader, and then waits this
  * long for the copy. */
-#define SEARCH_MS 3000
-#define WAIT_MS   600000
+constexpr int SEARCH_MS = 3000;
+constexpr int WAIT_MS = 600000;
 
 /* The functions below fail with this if the source needs no shared copy. */
-#define NOT_SHARED (-ENOENT)
+constexpr int NOT_SHARED = -ENOENT;
 
 static uint32_t pack_policy(const struct objio_policy *policy)
 {

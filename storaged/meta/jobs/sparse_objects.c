@@ -6,7 +6,7 @@
 #include "common/array.h"
 #include "common/sorted.h"
 
-#define PORTION 256u
+constexpr unsigned PORTION = 256;
 
 void sparse_objects_close(struct sparse_objects *objects)
 {

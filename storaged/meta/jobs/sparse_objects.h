@@ -15,7 +15,7 @@
 #include "common/err.h"
 #include "storaged/meta/query/meta_read_rewrite.h"
 
-#define SPARSE_OBJECTS_MAX 8192u /* in the window */
+constexpr unsigned SPARSE_OBJECTS_MAX = 8192; /* in the window */
 
 /* All times are those of clock_mono_ms(). */
 struct sparse_object {

@@ -14,27 +14,27 @@
 #include "common/thread/backoff.h"
 #include "storaged/meta/jobs/shared_move.h"
 
-#define PORTION   256u /* objects */
-#define SECOND_NS INT64_C(1000000000)
-#define FUTURE_NS (60 * SECOND_NS)
+constexpr unsigned PORTION = 256; /* objects */
+constexpr int64_t SECOND_NS = 1000000000;
+constexpr int64_t FUTURE_NS = 60 * SECOND_NS;
 
 /* The pause between passes: this time, plus this multiple of the time
  * that the pass has searched. It is shorter while a class spills, or narrow
  * data waits. */
-#define PAUSE_MS           5000
-#define PAUSE_FACTOR       100
-#define PAUSE_MS_PER_PIECE 5
-#define URGENCY_DIVISOR    10
+constexpr int PAUSE_MS = 5000;
+constexpr int PAUSE_FACTOR = 100;
+constexpr int PAUSE_MS_PER_PIECE = 5;
+constexpr int URGENCY_DIVISOR = 10;
 
-#define BACK_OFF_MS_MAX 120000
-#define WARNING_MS      600000
+constexpr int BACK_OFF_MS_MAX = 120000;
+constexpr int WARNING_MS = 600000;
 
 /* Even a full class keeps data that was used more recently. */
-#define EVICTION_NS_MIN (10 * SECOND_NS)
+constexpr int64_t EVICTION_NS_MIN = 10 * SECOND_NS;
 
 /* The time in which clients report the files in use after a class has filled.
  */
-#define REPORT_MS 6000
+constexpr int REPORT_MS = 6000;
 
 /* The search for one plan. */
 struct search {

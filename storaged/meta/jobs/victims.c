@@ -9,9 +9,9 @@
 
 /* The worth of an object with as many dead bytes as live ones. It grows by up
  * to AGE_BONUS times that while the object is unchanged for AGE_MS_MAX. */
-#define WORTH_OF_HALF 1024u
-#define AGE_BONUS     3
-#define AGE_MS_MAX    60000
+constexpr unsigned WORTH_OF_HALF = 1024;
+constexpr int AGE_BONUS = 3;
+constexpr int AGE_MS_MAX = 60000;
 
 struct survey {
     const struct victims *old; /* borrowed: by ascending id */

@@ -13,9 +13,9 @@
 #include "common/err.h"
 #include "storaged/meta/query/meta_read_rewrite.h"
 
-#define VICTIMS_MAX 4096u
+constexpr unsigned VICTIMS_MAX = 4096;
 
-#define VICTIM_UNKNOWN UINT32_MAX /* more than any object has */
+constexpr uint32_t VICTIM_UNKNOWN = UINT32_MAX; /* more than any object has */
 
 struct victim {
     struct meta_worn object;

@@ -18,19 +18,19 @@
 #include "storaged/membership/slot_change.h"
 #include "storaged/meta/planner/planner_internal.h"
 
-#define CALL_MS  1000
-#define COUNT_MS 5000
+constexpr int CALL_MS = 1000;
+constexpr int COUNT_MS = 5000;
 
 /* Samples after which an overload is not that of a daily job. */
-#define LASTING_SAMPLES 1440
+constexpr int LASTING_SAMPLES = 1440;
 
 /* Free bytes that a replica needs for each inode that moves, which is about
  * eight times the usual size. A move that has begun cannot be cancelled. */
-#define INODE_ROOM 2048u
+constexpr unsigned INODE_ROOM = 2048;
 
 /* The cleaner leaves objects alone while their files move, so no move begins
  * unless this part of the space for blocks is free. */
-#define FREE_PART 10u
+constexpr unsigned FREE_PART = 10;
 
 /* ---------------------------------------------------------------- sampling */
 

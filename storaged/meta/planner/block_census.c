@@ -9,8 +9,9 @@
 #include "cluster/calls/routes.h"
 #include "cluster/validate/validate.h"
 
-#define CALL_MS      2000
-#define POSITION_END ((uint64_t)(OBJECT_KEY_NONE + 1) * OBJECT_REALMS_MAX)
+constexpr int CALL_MS = 2000;
+constexpr uint64_t POSITION_END =
+    (uint64_t)(OBJECT_KEY_NONE + 1) * OBJECT_REALMS_MAX;
 
 static int take_reply(const Gabion__ListBlocksReply *reply,
                       struct realm_set *unused,

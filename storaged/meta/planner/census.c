@@ -8,10 +8,13 @@
 #include "common/clock.h"
 #include "proto/stubs.pb-c.h"
 
-#define PORTION_MS 300
-#define ATTEMPT_MS 2000
-#define SEARCH_MS  2500 /* enough to get past one node that does not reply */
-#define EXPIRY_MS  600000
+constexpr int PORTION_MS = 300;
+constexpr int ATTEMPT_MS = 2000;
+
+/* Enough to get past one node that does not reply. */
+constexpr int SEARCH_MS = 2500;
+
+constexpr int EXPIRY_MS = 600000;
 
 struct portion {
     struct census *census; /* borrowed */

@@ -11,8 +11,10 @@
 #include "proto/stubs.pb-c.h"
 #include "storaged/membership/map_classes.h"
 
-#define ATTEMPT_MS 2000
-#define SEARCH_MS  2500 /* enough to get past one node that does not reply */
+constexpr int ATTEMPT_MS = 2000;
+
+/* Enough to get past one node that does not reply. */
+constexpr int SEARCH_MS = 2500;
 
 struct change {
     struct shard_calls calls;    /* with the current map, and the ShardStats */

@@ -24,18 +24,18 @@
 #include "storaged/meta/shard/meta_reply.h"
 #include "storaged/state/data_keys.h"
 
-#define TRIES   4u   /* on concurrent map changes */
-#define POLL_MS 1000 /* between checks for unresponsive nodes */
+constexpr unsigned TRIES = 4; /* on concurrent map changes */
+constexpr int POLL_MS = 1000; /* between checks for unresponsive nodes */
 
 /* The hosts that are asked before encryption is set. */
-#define EXPOSURE_HOSTS_MAX 8u
+constexpr unsigned EXPOSURE_HOSTS_MAX = 8;
 
 /* A map must fit into a reply. */
-#define MAP_SIZE_MAX (RPC_MESSAGE_SIZE_MAX - (256u << 10))
+constexpr unsigned MAP_SIZE_MAX = RPC_MESSAGE_SIZE_MAX - (256u << 10);
 
 /* In a large cluster, the time after an announcement in which more can gather.
  * It is less than their timeout. */
-#define GATHER_MS 400
+constexpr int GATHER_MS = 400;
 
 /* When a node was last seen. */
 struct seen {

@@ -14,11 +14,13 @@
 #include "storaged/meta/planner/block_census.h"
 #include "storaged/meta/planner/planner_internal.h"
 
-#define BATCH      64u /* removed entries that are worth a census */
-#define PERIOD_MS  600000
-#define RETRY_MS   30000
-#define PORTION_MS 300
-#define REST_MS    30000 /* several heartbeats, which announce a new map */
+constexpr unsigned BATCH = 64; /* removed entries that are worth a census */
+constexpr int PERIOD_MS = 600000;
+constexpr int RETRY_MS = 30000;
+constexpr int PORTION_MS = 300;
+
+/* Several heartbeats, which announce a new map. */
+constexpr int REST_MS = 30000;
 
 static void note_numbers(struct planner_clients *clients,
                          const struct cluster_map *map)

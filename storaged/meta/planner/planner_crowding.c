@@ -15,23 +15,23 @@
 
 /* Between queries. One class of disks can fill up much faster than all disks.
  */
-#define PAUSE_MS         20000
-#define CLASSES_PAUSE_MS 1000
+constexpr int PAUSE_MS = 20000;
+constexpr int CLASSES_PAUSE_MS = 1000;
 
-#define SAMPLE_MAX 16u /* nodes that are queried at a time */
-#define CALL_MS    2000
+constexpr unsigned SAMPLE_MAX = 16; /* nodes that are queried at a time */
+constexpr int CALL_MS = 2000;
 
 /* A node is crowded below a fiftieth of its disk, within these limits. That is
  * less than a hot tier leaves free (planner_spill.c). It ends at four times as
  * much. */
-#define ROOM_MIN     (UINT64_C(4) << 20)
-#define ROOM_MAX     (UINT64_C(8) << 30)
-#define ROOM_DIVISOR 50u
-#define END_FACTOR   4u
+constexpr uint64_t ROOM_MIN = UINT64_C(4) << 20;
+constexpr uint64_t ROOM_MAX = UINT64_C(8) << 30;
+constexpr unsigned ROOM_DIVISOR = 50;
+constexpr unsigned END_FACTOR = 4;
 
 /* Each return that has soon been undone doubles the wait for the next. */
-#define HOLD_MS     INT64_C(10000)
-#define HOLD_MS_MAX (INT64_C(24) * 3600 * 1000)
+constexpr int64_t HOLD_MS = 10000;
+constexpr int64_t HOLD_MS_MAX = INT64_C(24) * 3600 * 1000;
 
 struct verdict {
     uint32_t node;

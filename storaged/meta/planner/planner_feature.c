@@ -21,7 +21,7 @@
 #include "common/log.h"
 #include "storaged/meta/planner/planner_internal.h"
 
-#define CALL_TIMEOUT_MS 2000
+constexpr int CALL_TIMEOUT_MS = 2000;
 
 struct raise {
     uint64_t version; /* of the map whose nodes were queried */

@@ -120,7 +120,7 @@ void planner_reply(struct rpc_request *rpc, int rc, const struct errmsg *msg);
 bool planner_nodes_is_up(const struct planner *planner, uint32_t node);
 
 /* The requests that the planner of a large cluster takes at a time. */
-#define PLANNER_BATCH_MAX 64u
+constexpr unsigned PLANNER_BATCH_MAX = 64;
 
 /* Try to enter all announcements among `requests` in one version of the map.
  * The caller then serves each request as usual, which reports any error.

@@ -22,7 +22,7 @@
 #include "storaged/meta/planner/class_change.h"
 #include "storaged/meta/planner/planner_internal.h"
 
-#define PROBE_MS 1000 /* for the answer of a node that may be alive */
+constexpr int PROBE_MS = 1000; /* for the answer of a node that may be alive */
 
 /* ---------------------------------------------------------------- announce */
 

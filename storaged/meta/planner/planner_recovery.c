@@ -25,24 +25,24 @@
 #include "storaged/meta/planner/planner_internal.h"
 #include "storaged/meta/query/meta_read_mounts.h"
 
-#define CALL_MS 1000
+constexpr int CALL_MS = 1000;
 
 /* The version of a map that comes from cluster.conf. */
-#define CONF_VERSION 1
+constexpr int CONF_VERSION = 1;
 
 /* How long new sessions wait for shards that do not reply. */
-#define DELAY_MS 5000
+constexpr int DELAY_MS = 5000;
 
 /* The pause between attempts after that time. */
-#define RETRY_MS 2000
+constexpr int RETRY_MS = 2000;
 
 /* For this long after a recovery, a node's map with a higher version describes
  * the cluster better than the recovered one. Later it is only superseded. */
-#define ADOPT_MS 600000
+constexpr int ADOPT_MS = 600000;
 
 /* A map that is further ahead is from a restore, of which this shard's database
  * is no part. */
-#define MISSED_VERSIONS_MAX (UINT64_C(1) << 16)
+constexpr uint64_t MISSED_VERSIONS_MAX = UINT64_C(1) << 16;
 
 /* ------------------------------------------------------------- cluster map */
 

@@ -11,12 +11,12 @@
 
 /* Requests for the slots wait from the handover until the map has changed, so
  * the destination is polled often. */
-#define POLL_MS 50
-#define CALL_MS 1000
+constexpr int POLL_MS = 50;
+constexpr int CALL_MS = 1000;
 
 /* Interval between attempts to begin a move, and between warnings about it. */
-#define RETRY_MS 1000
-#define WARN_MS  60000
+constexpr int RETRY_MS = 1000;
+constexpr int WARN_MS = 60000;
 
 /* planner_edit */
 static int edit_begin(struct planner *,

@@ -13,14 +13,14 @@
 #include "storaged/meta/planner/planner_internal.h"
 
 /* The nodes of a class fill evenly, so only a few are queried. */
-#define SAMPLE_MAX 12u
+constexpr unsigned SAMPLE_MAX = 12;
 
 /* A node that merely restarts does not count as failed. */
-#define FAILED_AFTER_MS 5000
+constexpr int FAILED_AFTER_MS = 5000;
 
 /* Spilling begins only if the cold nodes have this many times the space at
  * which it ends. */
-#define COLD_ROOM_FACTOR 4
+constexpr int COLD_ROOM_FACTOR = 4;
 
 struct verdict {
     uint32_t disk_class;

@@ -11,7 +11,7 @@
 #include "storaged/meta/query/meta_read_internal.h"
 #include "storaged/meta/query/meta_read_range.h"
 
-#define READ_DIR_MAX 4096u
+constexpr unsigned READ_DIR_MAX = 4096;
 
 /* -------------------------------------------------------------- attributes */
 

@@ -115,7 +115,8 @@ MUST_CHECK int meta_read_history(struct meta_reader *reader,
 MUST_CHECK int meta_read_history_summary(struct meta_reader *reader,
                                          struct history_summary *ret_summary);
 
-#define META_POLICIES_MAX ((size_t)DISK_CLASSES * EC_K_MAX * (EC_M_MAX + 1))
+constexpr size_t META_POLICIES_MAX =
+    (size_t)DISK_CLASSES * EC_K_MAX * (EC_M_MAX + 1);
 
 /* List the distinct codings of the objects, with their classes. */
 MUST_CHECK int meta_read_policies(struct meta_reader *reader,

@@ -17,11 +17,11 @@
 #include "storaged/state/set_aside.h"
 
 /* A page ends with the object at which it has this many objects and extents. */
-#define PAGE_ROWS 8192u
+constexpr unsigned PAGE_ROWS = 8192;
 
 /* At most this many inline extents are examined, and as many old ones. The rest
  * stays metadata. */
-#define INLINE_ROWS 65536u
+constexpr unsigned INLINE_ROWS = 65536;
 
 /* clang-format off */
 /* An object counts as kept if a hold would keep it once it died (meta_hold.h). */

@@ -5,7 +5,7 @@
 #include "proto/space.pb-c.h"
 #include "storaged/meta/query/meta_read.h"
 
-#define META_RESERVED_POLICIES_MAX 64u
+constexpr unsigned META_RESERVED_POLICIES_MAX = 64;
 
 /* The reserved bytes of the files that have one policy. */
 struct meta_reserved {

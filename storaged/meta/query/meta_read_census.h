@@ -6,7 +6,7 @@
 #include "storaged/meta/query/meta_read.h"
 
 /* A step reads at most this many rows of one table. */
-#define META_CENSUS_ROWS 8192u
+constexpr unsigned META_CENSUS_ROWS = 8192;
 
 /* Take one step. The caller frees the reply, whose error may be EINVAL or
  * EAGAIN. Errors: -ENOMEM; those of SQLite */
@@ -26,7 +26,7 @@ struct meta_outdated_search {
 };
 
 /* A step of that search ends with the first object beyond this many rows. */
-#define META_OUTDATED_ROWS 1024u
+constexpr unsigned META_OUTDATED_ROWS = 1024;
 
 /* Take one step. Once data is found, the next step begins with it again.
  * Errors: -EINPROGRESS there is no result yet; those of SQLite */

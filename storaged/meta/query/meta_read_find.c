@@ -10,7 +10,7 @@
 #include "storaged/meta/query/meta_read_repair.h"
 
 /* Rows that one call looks through. */
-#define STRETCH 10000
+constexpr int STRETCH = 10000;
 
 /* ----------------------------------------------------------------- objects */
 

@@ -22,7 +22,7 @@ MUST_CHECK int meta_read_claim(struct meta_reader *reader,
                                uint64_t after,
                                struct object_id *ret_id);
 
-#define META_MOVE_PURGES UINT64_MAX
+constexpr uint64_t META_MOVE_PURGES = UINT64_MAX;
 
 /* How far the shard's part in a move of slots has come: 0 without a move,
  * META_MOVE_PURGES while it deletes the rows that it has handed over, and

@@ -35,7 +35,7 @@ MUST_CHECK int meta_read_is_parked(struct meta_reader *reader,
                                    const struct object_id *id,
                                    bool *ret_is_parked);
 
-#define META_PARKED_MAX 64u
+constexpr unsigned META_PARKED_MAX = 64;
 
 /* Zero it, and set `first_death`. The deaths are marks (meta_hold.h). */
 struct meta_parked_cursor {

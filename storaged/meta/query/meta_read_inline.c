@@ -7,7 +7,7 @@
 #include "common/array.h"
 #include "storaged/meta/query/meta_read_internal.h"
 
-#define IN_ROW_SPAN ((int64_t)2 << 20)
+constexpr int64_t IN_ROW_SPAN = (int64_t)2 << 20;
 
 static struct meta_inline_item to_item(sqlite3_stmt *row)
 {

@@ -112,7 +112,7 @@ struct meta_reader {
 };
 
 /* The parameter of the `views` that has the snapshot. */
-#define READ_SNAPSHOT_PARAMETER 9
+constexpr int READ_SNAPSHOT_PARAMETER = 9;
 
 /* Read files and directories as of a snapshot, or with 0 as they are now, until
  * meta_reader_run() ends. Errors: -ESTALE the shard does not list the snapshot;

@@ -17,15 +17,15 @@
 #include "storaged/meta/query/meta_read_internal.h"
 #include "storaged/meta/query/meta_read_rewrite.h"
 
-#define LAYOUT_MAX 8192u
+constexpr unsigned LAYOUT_MAX = 8192;
 
 /* A layout reply ends after this many inline bytes, to limit the message size.
  */
-#define LAYOUT_INLINE_MAX (1u << 20)
+constexpr unsigned LAYOUT_INLINE_MAX = 1u << 20;
 
 /* Maximum extents of a file whose layout is added to the reply for another
  * file. */
-#define ALSO_EXTENTS_MAX 4u
+constexpr unsigned ALSO_EXTENTS_MAX = 4;
 
 static int add_extent(struct meta_reader *reader,
                       sqlite3_stmt *row,

@@ -15,7 +15,7 @@
 #include "storaged/meta/query/meta_read_internal.h"
 
 /* Entries of each directory of a subtree. */
-#define SUBTREE_PAGE 512u
+constexpr unsigned SUBTREE_PAGE = 512;
 
 /* ----------------------------------------------------------------- changes */
 

@@ -11,7 +11,7 @@
 #include "storaged/meta/query/meta_read_internal.h"
 
 /* Even a range with few names has room for those that the mount adds. */
-#define FILTER_SIZE_MIN 64u
+constexpr unsigned FILTER_SIZE_MIN = 64;
 
 struct scan {
     struct meta_reader *reader;           /* borrowed */

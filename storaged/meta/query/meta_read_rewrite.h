@@ -116,7 +116,7 @@ MUST_CHECK int meta_read_skip_unnoted(struct meta_reader *reader,
                                       uint64_t *offset);
 
 /* As a tier: the objects that have a narrower code than their policy. */
-#define META_TIER_NARROW 0u
+constexpr unsigned META_TIER_NARROW = 0;
 
 /* List the live objects after `after` that have the coding and class of `tier`.
  */

@@ -141,7 +141,7 @@ int meta_read_slot_export(struct meta_reader *reader,
 /* -------------------------------------------------------------- statistics */
 
 /* The inodes that one request counts, on a thread that must not block long. */
-#define COUNT_PORTION 32768u
+constexpr unsigned COUNT_PORTION = 32768;
 
 /* Find the first inode after the portion that begins at `from`, or 0. */
 static int find_next_portion(struct meta_reader *reader,

@@ -20,11 +20,11 @@ enum column {
 };
 
 /* Upper bound for the encoded size of an object extent and its object. */
-#define EXTENT_SIZE 96u
+constexpr unsigned EXTENT_SIZE = 96;
 
 /* The most elements of InodeInfo.link, and the same bound for each. */
-#define LINKS_LISTED_MAX 1024u
-#define LINK_SIZE        288u
+constexpr unsigned LINKS_LISTED_MAX = 1024;
+constexpr unsigned LINK_SIZE = 288;
 
 /* -------------------------------------------------------------- InodeInfo */
 

@@ -7,7 +7,7 @@
 #include "storaged/meta/db/meta_db.h"
 
 /* A reply ends once it has this many bytes of annotations and extents. */
-#define META_WHOLE_REPLY_SIZE (1u << 20)
+constexpr unsigned META_WHOLE_REPLY_SIZE = 1u << 20;
 
 MUST_CHECK int meta_read_inspect(struct meta_reader *reader,
                                  const Gabion__InspectRequest *request,

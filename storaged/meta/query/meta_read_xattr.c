@@ -7,8 +7,8 @@
 
 /* Limits on the xattrs of an inode that are added to the reply for another one:
  * their number, and the bytes of all values. */
-#define ALSO_XATTRS_MAX 16u
-#define ALSO_BYTES_MAX  4096u
+constexpr unsigned ALSO_XATTRS_MAX = 16;
+constexpr unsigned ALSO_BYTES_MAX = 4096;
 
 static int list_xattrs(struct meta_reader *reader,
                        const struct meta_inode *inode,

@@ -10,7 +10,7 @@
 #include "storaged/meta/query/meta_read_internal.h"
 #include "storaged/sql/page_scrub.h"
 
-#define READER_CACHE_KIB 16384u
+constexpr unsigned READER_CACHE_KIB = 16384;
 
 /* Up to ?3 objects `o` of shard ?4 after (?1, ?2) that meet the condition. With
  * a negative ?4, those of all shards. */

@@ -7,7 +7,7 @@
 #include "storaged/meta/query/meta_read.h"
 
 /* More than there are threads that read; beyond it readers are closed. */
-#define IDLE_MAX 32u
+constexpr unsigned IDLE_MAX = 32;
 
 struct reader_pool {
     struct meta_db *db;                 /* borrowed */

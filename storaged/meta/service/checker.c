@@ -16,7 +16,7 @@
 
 /* How long a list is kept for its client before another client may replace it.
  */
-#define LIST_KEPT_MS 10000
+constexpr int LIST_KEPT_MS = 10000;
 
 struct checker {
     struct shard_job job;

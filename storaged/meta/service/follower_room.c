@@ -17,26 +17,26 @@
 
 /* Blocks fill the same disks. An op therefore causes a query after this time,
  * or once ops have taken this fraction of the reserve. */
-#define REFRESH_MS      1000
-#define REFRESH_DIVISOR 8u
+constexpr int REFRESH_MS = 1000;
+constexpr unsigned REFRESH_DIVISOR = 8;
 
 /* After an op has found too little room, the followers are polled for longer
  * than a client waits between its attempts. */
-#define SHORTAGE_MS 3000
-#define POLL_MS     100
+constexpr int SHORTAGE_MS = 3000;
+constexpr int POLL_MS = 100;
 
 /* An op waits this long for a follower that stalls, restarts or is yet to be
  * added, if that one may have room for it. */
-#define PATIENCE_MS 8000
+constexpr int PATIENCE_MS = 8000;
 
 /* A follower that lacks entries of this age does not count, because the others
  * would have to commit without it. */
-#define LAG_MS 1000
+constexpr int LAG_MS = 1000;
 
-#define PAUSE_MS 10
+constexpr int PAUSE_MS = 10;
 
 /* A follower stores an op in its log, in its WAL and in its database. */
-#define COPIES 3u
+constexpr unsigned COPIES = 3;
 
 struct room_size {
     uint64_t known;

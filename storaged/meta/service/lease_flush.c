@@ -17,7 +17,7 @@
 #include "storaged/meta/session/session_dormancy.h"
 
 /* The interval of checks, besides those after each release. */
-#define CHECK_MS 20
+constexpr int CHECK_MS = 20;
 
 struct flush {
     struct txn_timer timer;

@@ -14,7 +14,7 @@
 #include "storaged/meta/shard/meta_reply.h"
 
 /* How often held requests are checked for timeouts. */
-#define TICK_MS 125
+constexpr int TICK_MS = 125;
 
 /* A reply that is held until its session's waits have ended. */
 struct held_reply {

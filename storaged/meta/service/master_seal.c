@@ -8,7 +8,7 @@
 #include "common/crypto/sealed_master.h"
 #include "common/log.h"
 
-#define LOG_PERIOD_MS 60000
+constexpr int LOG_PERIOD_MS = 60000;
 
 static void log_failure(const char *verb, int rc, const struct errmsg *why)
 {

@@ -18,31 +18,31 @@
 #include "storaged/state/space.h"
 
 /* Estimated maximum disk space for an op, and for each of its extents. */
-#define OP_BYTES     8192u
-#define EXTENT_BYTES 128u
+constexpr unsigned OP_BYTES = 8192;
+constexpr unsigned EXTENT_BYTES = 128;
 
 /* Estimated disk space for the rows that snapshots keep of one change. */
-#define HISTORY_BYTES 1024u
+constexpr unsigned HISTORY_BYTES = 1024;
 
 /* The free space that removals leave for deleting a snapshot: this fraction of
  * the reserve, up to a limit. */
-#define LAST_RESERVE_DIVISOR 8u
-#define LAST_RESERVE_MAX     (UINT64_C(64) << 20)
+constexpr unsigned LAST_RESERVE_DIVISOR = 8;
+constexpr uint64_t LAST_RESERVE_MAX = UINT64_C(64) << 20;
 
 /* An undo must work after removals have used their part, so it leaves only this
  * fraction of the last reserve. */
-#define UNDO_RESERVE_DIVISOR 4u
+constexpr unsigned UNDO_RESERVE_DIVISOR = 4;
 
 /* With more free space than this, shorter logs would gain little. */
-#define NEARLY_FULL_MAX (2 * LAST_RESERVE_MAX)
+constexpr uint64_t NEARLY_FULL_MAX = 2 * LAST_RESERVE_MAX;
 
 /* Space is short if less than this fraction of the disk is free. One log of
  * each shard then gets the second fraction of that, or half of the reserve. */
-#define SHORT_DIVISOR 4u
-#define LOG_DIVISOR   32u
+constexpr unsigned SHORT_DIVISOR = 4;
+constexpr unsigned LOG_DIVISOR = 32;
 
 /* The reserve covers a smaller backlog of the shard. */
-#define BACKLOG_MIN (UINT64_C(256) << 10)
+constexpr uint64_t BACKLOG_MIN = UINT64_C(256) << 10;
 
 /* The old rows that snapshots keep of an op; 0: none that count. */
 enum kept_rows {

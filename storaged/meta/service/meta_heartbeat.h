@@ -14,7 +14,7 @@
 #include "storaged/state/cluster_view.h"
 
 /* Maximum number of orphans in the reply to one RPC. */
-#define META_ORPHANS_MAX 65536u
+constexpr unsigned META_ORPHANS_MAX = 65536;
 
 /* The replica that a heartbeat is for. All pointers are borrowed. */
 struct meta_heartbeat_target {

@@ -16,7 +16,7 @@
 #include "storaged/meta/query/meta_read_mounts.h"
 #include "storaged/meta/shard/meta_reply.h"
 
-#define TEXT_SIZE 256u /* of a text in a report */
+constexpr unsigned TEXT_SIZE = 256; /* of a text in a report */
 
 /* --------------------------------------------------------------------- list */
 

@@ -12,7 +12,7 @@
 #include "storaged/meta/shard/shard.h"
 #include "storaged/meta/txn/txn_runner.h"
 
-#define META_PAUSE_MS_MAX 5000u
+constexpr unsigned META_PAUSE_MS_MAX = 5000;
 
 struct meta_pause;
 

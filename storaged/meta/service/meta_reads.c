@@ -31,9 +31,9 @@
 
 /* How long a read waits for a transaction or a lease, and the bounds of the
  * exponential backoff between its attempts. */
-#define LOCK_WAIT_MS 2000
-#define PAUSE_MS_MIN 2
-#define PAUSE_MS_MAX 64
+constexpr int LOCK_WAIT_MS = 2000;
+constexpr int PAUSE_MS_MIN = 2;
+constexpr int PAUSE_MS_MAX = 64;
 
 struct meta_reads {
     struct shard *shard;                 /* borrowed */

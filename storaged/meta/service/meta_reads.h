@@ -17,8 +17,8 @@
 #include "storaged/meta/txn/txn_runner.h"
 
 /* Maximum entries in a reply, regardless of the limit in the request. */
-#define META_DIR_LIMIT    4096u
-#define META_LAYOUT_LIMIT 8192u
+constexpr unsigned META_DIR_LIMIT = 4096;
+constexpr unsigned META_LAYOUT_LIMIT = 8192;
 
 struct cluster_view;
 struct data_keys;

@@ -11,7 +11,7 @@
 #include "common/rpc/rpc_server.h"
 #include "storaged/meta/service/meta_service.h"
 
-#define META_SHARDS_MAX SHARDS_MAX
+constexpr unsigned META_SHARDS_MAX = SHARDS_MAX;
 
 struct meta_router;
 

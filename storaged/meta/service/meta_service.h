@@ -37,7 +37,7 @@
 #include "storaged/state/cluster_view.h"
 #include "storaged/state/data_keys.h"
 
-#define META_EXPIRY_MS 15000
+constexpr int META_EXPIRY_MS = 15000;
 
 struct agreed_time;     /* cluster/time/agreed_time.h */
 struct deletion_window; /* storaged/block/deletion_window.h */

@@ -17,7 +17,7 @@
 #include "storaged/state/space.h"
 
 /* How long to wait for replies. */
-#define META_SPACE_QUERY_MS 500
+constexpr int META_SPACE_QUERY_MS = 500;
 
 struct meta_space;
 

@@ -14,8 +14,8 @@
 #include "common/thread/thread_pool.h"
 #include "storaged/meta/shard/meta_reply.h"
 
-#define CALL_MS      5000
-#define PAGE_ENTRIES 1024u
+constexpr int CALL_MS = 5000;
+constexpr unsigned PAGE_ENTRIES = 1024;
 
 struct pin_guard {
     struct pin_guard_config config;

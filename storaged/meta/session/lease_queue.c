@@ -13,31 +13,31 @@
 #include "storaged/meta/session/lease_waits.h"
 
 /* The holder, the takers and the visitors share a round of this length. */
-#define ROUND_MS    160u
-#define TURN_MIN_MS 10u
+constexpr unsigned ROUND_MS = 160;
+constexpr unsigned TURN_MIN_MS = 10;
 
 /* A shared turn doubles while visitors are back within BUSY_MS of its end, and
  * halves otherwise. Each visitor can get a third of the holder's time, and one
  * that makes changes gets as much as the holder. */
-#define SHARED_MIN_MS 4
-#define SHARED_MAX_MS 200
-#define BUSY_MS       40
+constexpr int SHARED_MIN_MS = 4;
+constexpr int SHARED_MAX_MS = 200;
+constexpr int BUSY_MS = 40;
 
 /* The shared turn for a request that the release of the lease does not wake. It
  * exceeds the pause between the attempts of a transaction. */
-#define UNWOKEN_MS 300
+constexpr int UNWOKEN_MS = 300;
 
 /* A visitor recalls the range leases of one holder after another. No lease is
  * granted for this much longer after each, so that it gets to the end. */
-#define NEXT_HOLDER_MS 25
+constexpr int NEXT_HOLDER_MS = 25;
 
 /* A waiter is dropped this long after its last attempt, and the state of an
  * inode this long after its last use. */
-#define WAITER_MS  300
-#define CONTEST_MS 1000
+constexpr int WAITER_MS = 300;
+constexpr int CONTEST_MS = 1000;
 
 /* Interval between the repetitions of a recall. */
-#define REPEAT_MS 250
+constexpr int REPEAT_MS = 250;
 
 struct waiter {
     TAILQ_ENTRY(waiter) link;

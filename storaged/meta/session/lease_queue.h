@@ -20,7 +20,7 @@
 #include "storaged/meta/query/meta_read.h"
 
 /* Maximum number of inodes in one reply; the next reply has the rest. */
-#define LEASE_RECALLS_MAX 512u
+constexpr unsigned LEASE_RECALLS_MAX = 512;
 
 struct lease_queue;
 

@@ -3,7 +3,7 @@
 #include <stdatomic.h>
 
 /* A lease with its hash bucket. */
-#define LEASE_SIZE 112u
+constexpr unsigned LEASE_SIZE = 112;
 
 static _Atomic uint64_t n_leases_max = UINT64_MAX;
 static _Atomic uint64_t n_leases;

@@ -16,12 +16,12 @@
 #include <stdint.h>
 
 /* A blocked op is retried, and so reported again, well within this time. */
-#define LEASE_WAIT_MS 500
+constexpr int LEASE_WAIT_MS = 500;
 
 /* Longer than a session outlives its mount, so the holder is alive. */
-#define LEASE_WAIT_OVERDUE_MS 20000
+constexpr int LEASE_WAIT_OVERDUE_MS = 20000;
 
-#define LEASE_WAITS_MAX 256u
+constexpr unsigned LEASE_WAITS_MAX = 256;
 
 struct lease_waits {
     struct lease_wait {

@@ -6,8 +6,8 @@
 #include "common/hash_table.h"
 
 /* All uses of a file are in one bucket, the latest first. */
-#define N_BUCKETS   2048u
-#define BUCKET_SIZE 8u
+constexpr unsigned N_BUCKETS = 2048;
+constexpr unsigned BUCKET_SIZE = 8;
 
 struct mapped_use {
     uint64_t ino;

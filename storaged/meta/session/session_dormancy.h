@@ -22,7 +22,7 @@
 #include "storaged/meta/session/sessions.h"
 
 /* A leader ends a session that has been dormant for two weeks. */
-#define SESSIONS_DORMANT_MS_MAX (INT64_C(14) * 24 * 3600 * 1000)
+constexpr int64_t SESSIONS_DORMANT_MS_MAX = INT64_C(14) * 24 * 3600 * 1000;
 
 /* Set a callback for when sessions_next_change() has work, or a session is
  * added to an empty table. Set it before that. It must not call `sessions`.

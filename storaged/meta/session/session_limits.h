@@ -11,7 +11,7 @@
 
 /* Maximum locks and exclusive leases of one session. It exceeds the number of
  * names that a mount keeps in leased directories. */
-#define SESSION_LOCKS_MAX 300000u
+constexpr unsigned SESSION_LOCKS_MAX = 300000;
 
 /* Check the ops, which are valid and belong to one session, against the limits.
  * Errors: -EUSERS the client has too many sessions

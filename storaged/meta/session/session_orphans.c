@@ -6,7 +6,7 @@
 #include "storaged/meta/session/sessions_impl.h"
 
 /* A running mount is heard more often than in this part of the expiry. */
-#define RUNNING_PART 2
+constexpr int RUNNING_PART = 2;
 
 /* Which of the sessions_find_*() functions runs. */
 enum need {

@@ -15,7 +15,7 @@
 #include "storaged/meta/session/sessions_impl.h"
 
 /* See sessions_use_quota(). */
-#define RECOUNT_MS 1000
+constexpr int RECOUNT_MS = 1000;
 
 int sessions_new(int64_t expiry_ms,
                  int64_t (*mono_ms)(void),

@@ -37,8 +37,8 @@
 #include "common/err.h"
 #include "proto/metadata.pb-c.h"
 
-#define SESSIONS_GRACE_PERIODS     12
-#define SESSIONS_GRACE_ALL_PERIODS 3
+constexpr int SESSIONS_GRACE_PERIODS = 12;
+constexpr int SESSIONS_GRACE_ALL_PERIODS = 3;
 
 struct sessions;
 
@@ -86,8 +86,8 @@ void sessions_bar(struct sessions *sessions, uint64_t id);
  * SESSIONS_WRITER_OPS ops within that time. sessions_note_ops() counts `n`
  * ops, and ignores an unknown session. sessions_count_writers() omits the
  * session `except`. */
-#define SESSIONS_WRITER_OPS 100u
-#define SESSIONS_WRITER_MS  10000
+constexpr unsigned SESSIONS_WRITER_OPS = 100;
+constexpr int SESSIONS_WRITER_MS = 10000;
 void sessions_note_ops(struct sessions *sessions, uint64_t id, size_t n);
 uint32_t sessions_count_writers(struct sessions *sessions, uint64_t except);
 

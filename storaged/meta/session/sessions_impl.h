@@ -9,7 +9,7 @@
 #include "storaged/meta/session/sessions.h"
 
 /* A session is quiet after this part of the expiry. */
-#define SESSION_QUIET_PART 3
+constexpr int SESSION_QUIET_PART = 3;
 
 /* See session_dormancy.h. */
 enum session_state {

@@ -44,13 +44,13 @@
 #include "storaged/meta/session/shared_leases_impl.h"
 
 /* The size of shared_leases.changed. */
-#define CHANGED_SLOTS 16384u
+constexpr unsigned CHANGED_SLOTS = 16384;
 
 /* A leader numbers its recalls from its Raft term, shifted left by this. */
-#define NUMBER_SHIFT 36
+constexpr int NUMBER_SHIFT = 36;
 
 /* The queue whose waits delay the replies to all sessions. */
-#define ALL_SESSIONS 0u
+constexpr unsigned ALL_SESSIONS = 0;
 
 static uint64_t *changed_of(const struct shared_leases *shared_leases,
                             uint64_t ino)
@@ -574,7 +574,7 @@ uint64_t shared_leases_commit_seq(struct shared_leases *shared_leases)
 /* ---------------------------------------------------------------- granting */
 
 /* The percentage of a limit at which shares are recalled. */
-#define RECALL_PERCENT 80u
+constexpr unsigned RECALL_PERCENT = 80;
 
 static bool is_below(size_t n, size_t limit, unsigned percent)
 {

@@ -34,8 +34,8 @@
  * lease_quota.h, nothing is granted. At four fifths of a limit, all leases of
  * the session that holds the most are recalled. The rest is for the leases that
  * are granted until it has released them. */
-#define SHARED_LEASES_PER_SESSION_MAX 163840u
-#define SHARED_LEASES_MAX             655360u
+constexpr unsigned SHARED_LEASES_PER_SESSION_MAX = 163840;
+constexpr unsigned SHARED_LEASES_MAX = 655360;
 
 struct shared_leases;
 
@@ -99,7 +99,7 @@ void shared_leases_commit(struct shared_leases *shared_leases);
 
 /* The `commit_seq` for shared_leases_grant(): call shared_leases_commit_seq()
  * before a read, or pass SHARED_LEASES_NOW while applying ops. */
-#define SHARED_LEASES_NOW UINT64_MAX
+constexpr uint64_t SHARED_LEASES_NOW = UINT64_MAX;
 uint64_t shared_leases_commit_seq(struct shared_leases *shared_leases);
 
 /* Record that the reply to the session names the inode, but not its state. */
@@ -122,7 +122,7 @@ bool shared_leases_grant(struct shared_leases *shared_leases,
 
 /* In place of a session: a listener to the feed, which sees all changes, and
  * therefore shares the waits of all sessions. */
-#define SHARED_LEASES_LISTENER UINT64_MAX
+constexpr uint64_t SHARED_LEASES_LISTENER = UINT64_MAX;
 
 /* Check whether the reply to the session may be sent. Set `*ticket` to 0 before
  * the first call; in later calls it excludes waits added after the first.

@@ -9,11 +9,11 @@
 #include "common/thread/lock_guard.h"
 
 /* A byte is written to the Raft log, its redo log, the WAL and the database. */
-#define COPIES 4u
+constexpr unsigned COPIES = 4;
 
 /* A disk does not fill up between two renewals while this many times the
  * granted bytes are free. */
-#define MARGIN 64u
+constexpr unsigned MARGIN = 64;
 
 struct grant {
     uint64_t session;

@@ -17,11 +17,11 @@
 #include "common/err.h"
 
 /* The largest grant, and how long one counts without a renewal. */
-#define SPACE_GRANT_MAX ((uint64_t)256 << 20)
-#define SPACE_GRANT_MS  15000
+constexpr uint64_t SPACE_GRANT_MAX = (uint64_t)256 << 20;
+constexpr int SPACE_GRANT_MS = 15000;
 
 /* An op stays in the backlog for one or two of these periods. */
-#define SPACE_BACKLOG_MS 10000
+constexpr int SPACE_BACKLOG_MS = 10000;
 
 struct space_grants;
 

@@ -21,19 +21,19 @@
 #include "storaged/sql/meta_sql.h"
 #include "storaged/sql/page_scrub.h"
 
-#define PATIENCE_MS 20000
+constexpr int PATIENCE_MS = 20000;
 
 /* How long to wait before asking again, and how often to look whether to give
  * up. */
-#define PAUSE_MS 100
+constexpr int PAUSE_MS = 100;
 
 /* How often a node may begin over, or send a piece that is damaged. */
-#define TRIES_MAX 3u
+constexpr unsigned TRIES_MAX = 3;
 
-#define CHECK_CACHE_KIB 4096u
+constexpr unsigned CHECK_CACHE_KIB = 4096;
 
 /* SQLite asks whether to go on after that many of its steps. */
-#define STEPS_PER_LOOK 100000
+constexpr int STEPS_PER_LOOK = 100000;
 
 /* A copy in progress. */
 struct take {

@@ -26,11 +26,11 @@
 
 /* A copy is kept this long after the last request. If that was for its end, it
  * soon returns its space, for which writers may be waiting. */
-#define IDLE_MS      60000
-#define DELIVERED_MS 2000
+constexpr int IDLE_MS = 60000;
+constexpr int DELIVERED_MS = 2000;
 
 /* Maximum number of queued requests; more fail with EBUSY. */
-#define WAITING_MAX 256u
+constexpr unsigned WAITING_MAX = 256;
 
 /* A group whose database is here, and its copy. */
 struct source_group {

@@ -12,7 +12,7 @@
 #include "storaged/meta/shard/shard.h"
 
 /* Refusals and failures are each logged once in this time. */
-#define LOG_PERIOD_MS 60000
+constexpr int LOG_PERIOD_MS = 60000;
 
 /* Where a field lies in the message. */
 static unsigned field_offset(const ProtobufCMessageDescriptor *type,

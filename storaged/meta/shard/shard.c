@@ -10,7 +10,7 @@
 #include "storaged/convert/meta_migrate.h"
 #include "storaged/meta/shard/shard_internal.h"
 
-#define WAL_PAGES_MAX 16384u
+constexpr unsigned WAL_PAGES_MAX = 16384;
 
 /* ------------------------------------------------------ the group's side */
 

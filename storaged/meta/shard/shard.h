@@ -33,12 +33,14 @@
 #include "storaged/raft/raft_node.h"
 #include "storaged/raft/rpc/read_check.h"
 
-#define SHARD_OPS_MAX   512u /* per entry, and thus per request */
-#define SHARD_IN_FLIGHT 2u   /* entries submitted and not yet applied */
+constexpr unsigned SHARD_OPS_MAX = 512; /* per entry, and thus per request */
+
+/* Entries submitted and not yet applied. */
+constexpr unsigned SHARD_IN_FLIGHT = 2;
 
 /* Number of entries, and their size in bytes, between snapshots. */
-#define SHARD_SNAPSHOT_ENTRIES 8192u /* by default */
-#define SHARD_SNAPSHOT_BYTES   (16u << 20)
+constexpr unsigned SHARD_SNAPSHOT_ENTRIES = 8192; /* by default */
+constexpr unsigned SHARD_SNAPSHOT_BYTES = 16u << 20;
 
 struct shard;
 

@@ -16,19 +16,19 @@
 #include "storaged/meta/shard/shard_internal.h"
 
 /* Entries in one transaction, and their size. */
-#define PORTION       64u
-#define PORTION_BYTES (2u << 20)
+constexpr unsigned PORTION = 64;
+constexpr unsigned PORTION_BYTES = 2u << 20;
 
 /* No request waits for a follower, so it batches entries for this long: a
  * transaction and a thread wakeup cost more than a small entry. */
-#define GATHER_MS    250
-#define GATHER_BYTES (4u << 20)
+constexpr int GATHER_MS = 250;
+constexpr unsigned GATHER_BYTES = 4u << 20;
 
 /* More entries than a follower gathers. */
-#define LAGGING_ENTRIES 512u
+constexpr unsigned LAGGING_ENTRIES = 512;
 
 /* See yield_if_unhurried(). */
-#define YIELDING_MS 50
+constexpr int YIELDING_MS = 50;
 
 /* An entry that is being applied. */
 struct applied {

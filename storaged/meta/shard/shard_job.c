@@ -13,7 +13,7 @@
 #include "storaged/meta/query/meta_read_repair.h"
 #include "storaged/meta/shard/meta_reply.h"
 
-#define LOG_PERIOD_MS 60000
+constexpr int LOG_PERIOD_MS = 60000;
 
 void shard_job_add(struct shard_job *owner,
                    struct shard_job *job,

@@ -17,7 +17,7 @@
 #include "storaged/meta/shard/shard.h"
 #include "storaged/state/cluster_view.h"
 
-#define SHARD_JOB_REQUESTS_MAX 256u
+constexpr unsigned SHARD_JOB_REQUESTS_MAX = 256;
 
 /* The jobs of a replica, and what they use. All pointers are borrowed. */
 struct shard_jobs {

@@ -12,8 +12,8 @@
 
 /* The first pause also lets the followers get the entries that are to be
  * dropped. A member that is absent will need a copy. */
-#define PAUSE_MS         2000
-#define FAILURE_PAUSE_MS 60000
+constexpr int PAUSE_MS = 2000;
+constexpr int FAILURE_PAUSE_MS = 60000;
 
 /* raft_node_function. A later snapshot keeps earlier entries for followers. */
 static int drop_entries(struct raft_group *group,

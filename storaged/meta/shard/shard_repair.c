@@ -21,9 +21,9 @@
 #include "storaged/sql/page_scrub.h"
 
 /* A replica checks the first 16 MiB of its database before it starts. */
-#define START_SCRUB_STEPS 16u
+constexpr unsigned START_SCRUB_STEPS = 16;
 
-#define COMPLAINT_PERIOD_MS 60000
+constexpr int COMPLAINT_PERIOD_MS = 60000;
 
 void shard_note_damage(void *context, const char *why)
 {

@@ -18,25 +18,25 @@
 
 /* The pause after a transaction that releases pages is this many times its
  * duration, within limits, so that the node's other work is not slowed. */
-#define PAUSE_FACTOR 15
-#define PAUSE_MIN_MS 10
-#define PAUSE_MAX_MS 1000
+constexpr int PAUSE_FACTOR = 15;
+constexpr int PAUSE_MIN_MS = 10;
+constexpr int PAUSE_MAX_MS = 1000;
 
-#define SLACK_PERCENT 5u
-#define WAL_SIZE_KEPT (256 << 10)
-#define WAL_KEPT_MS   10000
+constexpr unsigned SLACK_PERCENT = 5;
+constexpr int WAL_SIZE_KEPT = 256 << 10;
+constexpr int WAL_KEPT_MS = 10000;
 
 /* One entry can change many pages. While space is short, a busy shard's WAL
  * then keeps at most this multiple of its limit, provided that the reserve is
  * large enough for it to grow again. */
-#define WAL_FACTOR      4
-#define WAL_RESERVE_MIN (UINT64_C(16) << 20)
+constexpr int WAL_FACTOR = 4;
+constexpr uint64_t WAL_RESERVE_MIN = UINT64_C(16) << 20;
 
 /* Shorter logs would cost more syncs than their space is worth. */
-#define LOG_SIZE_MIN (UINT64_C(256) << 10)
+constexpr uint64_t LOG_SIZE_MIN = UINT64_C(256) << 10;
 
 /* A smaller log is not worth the copy that an absent member would need. */
-#define TRIM_BYTES_MIN (UINT64_C(1) << 20)
+constexpr uint64_t TRIM_BYTES_MIN = UINT64_C(1) << 20;
 
 static uint64_t log_room(const struct shard *shard)
 {

@@ -10,7 +10,7 @@
 
 /* Changes that are examined per row of a chunk. A row that has changed several
  * times among them is sent once. */
-#define CHANGES_PER_ROW 8
+constexpr int CHANGES_PER_ROW = 8;
 
 /* The keys of the ?2 changes after ?1, each with the last of its numbers. */
 #define CHANGES(key)                                         \

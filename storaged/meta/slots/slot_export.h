@@ -13,10 +13,10 @@
 #include "proto/metadata.pb-c.h"
 #include "storaged/sql/meta_sql.h"
 
-#define SLOT_CHUNK_BYTES (256u << 10)
+constexpr unsigned SLOT_CHUNK_BYTES = 256u << 10;
 
 /* SlotChunk.backlog while tables remain to be scanned. */
-#define SLOT_BACKLOG_UNKNOWN UINT64_MAX
+constexpr uint64_t SLOT_BACKLOG_UNKNOWN = UINT64_MAX;
 
 /* Read the chunk that follows `cursor`: rows of the tables, in order, and after
  * the last table the rows that have changed since the move began. The caller

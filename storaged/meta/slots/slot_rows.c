@@ -15,7 +15,7 @@
 #include "storaged/meta/slots/slot_export.h"
 #include "storaged/meta/slots/slot_tables.h"
 
-#define COLUMNS_MAX (SLOT_COLUMN_SERIAL + 2) /* with `died` */
+constexpr int COLUMNS_MAX = SLOT_COLUMN_SERIAL + 2; /* with `died` */
 
 static struct object_id object_of(const int64_t columns[])
 {

@@ -363,7 +363,7 @@ static const struct {
                  { "UPDATE", "old" },
                  { "DELETE", "old" } };
 
-#define N_TRIGGERS (sizeof triggers / sizeof triggers[0])
+constexpr size_t N_TRIGGERS = sizeof triggers / sizeof triggers[0];
 
 static void append_trigger(sqlite3_str *text,
                            unsigned table_index,

@@ -54,7 +54,7 @@ enum slot_table {
 
 /* The value of SlotCursor.table once all tables have been scanned. It is
  * stored, so it stays the same when tables are added. */
-#define SLOT_CURSOR_END 12u
+constexpr unsigned SLOT_CURSOR_END = 12;
 
 /* Convert between the number of a table and SlotCursor.table, which skips
  * SLOT_CURSOR_END. */

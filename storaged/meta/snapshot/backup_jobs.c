@@ -6,13 +6,13 @@
 #include "storaged/meta/snapshot/snapshotter_internal.h"
 
 /* All jobs must fit in one reply, also when each reports two failures. */
-#define JOBS_MAX      1024u
-#define LIST_SIZE_MAX (1u << 20) /* at which no job is added */
-#define JOB_SIZE_MAX  16384u
+constexpr unsigned JOBS_MAX = 1024;
+constexpr unsigned LIST_SIZE_MAX = 1u << 20; /* at which no job is added */
+constexpr unsigned JOB_SIZE_MAX = 16384;
 
 /* Clients leave at least half of that room to administrators. */
-#define CLIENT_JOBS_MAX     64u
-#define CLIENT_JOB_SIZE_MAX 4096u
+constexpr unsigned CLIENT_JOBS_MAX = 64;
+constexpr unsigned CLIENT_JOB_SIZE_MAX = 4096;
 
 static bool has_room(const Gabion__ListSnapshotsReply *list,
                      const Gabion__BackupJob *job)

@@ -18,7 +18,7 @@
 #include "storaged/meta/shard/meta_reply.h"
 #include "storaged/meta/snapshot/rows/catalog_table.h"
 
-#define PAGE_ROWS 256u
+constexpr unsigned PAGE_ROWS = 256;
 
 /* ------------------------------------------------------------------ reading */
 

@@ -14,7 +14,7 @@
 #include "storaged/meta/snapshot/changes_sql.h"
 #include "storaged/meta/snapshot/rows/history_tables.h"
 
-#define ROWS_MAX 4096u
+constexpr unsigned ROWS_MAX = 4096;
 
 /* In all queries, ?1 is the older snapshot, and ?2 the newer one. */
 /* clang-format off */

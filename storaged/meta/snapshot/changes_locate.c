@@ -8,16 +8,16 @@
 #include "storaged/meta/snapshot/changes.h"
 #include "storaged/meta/snapshot/changes_sql.h"
 
-#define QUERIES_MAX 4096u
+constexpr unsigned QUERIES_MAX = 4096;
 
 /* A reply takes no further query after this many locations or scanned entries.
  */
-#define LOCATIONS_MAX 4096u
-#define SCANNED_MAX   262144u
+constexpr unsigned LOCATIONS_MAX = 4096;
+constexpr unsigned SCANNED_MAX = 262144;
 
 /* A file with more names is reported as if its parents were unknown, because
  * they might not fit into a reply. */
-#define NAMES_MAX 4096u
+constexpr unsigned NAMES_MAX = 4096;
 
 /* Both select a location in the snapshot ?1. */
 static const char links[] =

@@ -9,7 +9,7 @@
 #include "storaged/meta/query/meta_read_internal.h"
 #include "storaged/meta/snapshot/changes.h"
 
-#define COLUMN_BORN 6 /* of READ_EXTENTS in a snapshot */
+constexpr int COLUMN_BORN = 6; /* of READ_EXTENTS in a snapshot */
 
 /* Data of a file, or a hole. */
 struct span {

@@ -12,11 +12,11 @@
 #include "common/random.h"
 #include "storaged/meta/snapshot/snapshotter_internal.h"
 
-#define WAIT_MS_MAX   10000 /* the clock may step, and locks end */
-#define RETRY_MS_MIN  2000
-#define RETRY_MS_MAX  60000
-#define DIRECTORY_MS  2000
-#define DELETIONS_MAX 32u /* before requests get their turn */
+constexpr int WAIT_MS_MAX = 10000; /* the clock may step, and locks end */
+constexpr int RETRY_MS_MIN = 2000;
+constexpr int RETRY_MS_MAX = 60000;
+constexpr int DIRECTORY_MS = 2000;
+constexpr unsigned DELETIONS_MAX = 32; /* before requests get their turn */
 
 static int64_t now_ms(void)
 {

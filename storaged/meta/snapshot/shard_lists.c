@@ -6,8 +6,8 @@
 #include "proto/stubs.pb-c.h"
 #include "storaged/meta/snapshot/snapshotter_internal.h"
 
-#define READ_MS   1000
-#define CHANGE_MS 5000
+constexpr int READ_MS = 1000;
+constexpr int CHANGE_MS = 5000;
 
 /* The request for one shard. */
 struct repair {

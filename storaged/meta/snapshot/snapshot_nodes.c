@@ -8,11 +8,13 @@
 #include "proto/stubs.pb-c.h"
 #include "storaged/meta/snapshot/snapshotter_internal.h"
 
-#define SYNC_MS 20000
-#define SLOW_MS \
-    3000 /* after which as many nodes may lag as the policy can lose */
-#define POLL_MS  100
-#define RETRY_MS 500
+constexpr int SYNC_MS = 20000;
+
+/* After which as many nodes may lag as the policy can lose. */
+constexpr int SLOW_MS = 3000;
+
+constexpr int POLL_MS = 100;
+constexpr int RETRY_MS = 500;
 
 /* The calls of one round. */
 struct syncs {

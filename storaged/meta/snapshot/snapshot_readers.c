@@ -7,8 +7,8 @@
 #include "cluster/snapshot/snapshot_rules.h"
 #include "storaged/meta/snapshot/snapshotter_internal.h"
 
-#define READERS_MAX 128u /* of one snapshot */
-#define HOLD_S_MAX  600u /* no command can release another's hold */
+constexpr unsigned READERS_MAX = 128; /* of one snapshot */
+constexpr unsigned HOLD_S_MAX = 600; /* no command can release another's hold */
 
 static bool has_reader(const Gabion__Snapshot *snapshot, uint64_t id)
 {

@@ -17,11 +17,11 @@
 #include "common/clock.h"
 #include "storaged/meta/snapshot/snapshotter_internal.h"
 
-#define WALKS_MS 5000
-#define REST_NS  20000000
+constexpr int WALKS_MS = 5000;
+constexpr int REST_NS = 20000000;
 
 /* The root of a realm whose creation is in progress or was interrupted. */
-#define UNRECORDED UINT64_MAX
+constexpr uint64_t UNRECORDED = UINT64_MAX;
 
 static int read_place_once(struct snapshotter *snapshotter,
                            Gabion__GetAttrRequest *request,

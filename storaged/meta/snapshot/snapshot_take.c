@@ -14,8 +14,10 @@
 #include "proto/stubs.pb-c.h"
 #include "storaged/meta/snapshot/snapshotter_internal.h"
 
-#define ATTEMPTS     3 /* while shards or realms are added, or realms move */
-#define DIRECTORY_MS 10000
+/* While shards or realms are added, or realms move. */
+constexpr int ATTEMPTS = 3;
+
+constexpr int DIRECTORY_MS = 10000;
 
 struct taking {
     struct snapshotter *snapshotter; /* borrowed */

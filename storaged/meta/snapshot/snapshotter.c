@@ -12,11 +12,13 @@
 #include "storaged/meta/shard/meta_reply.h"
 #include "storaged/meta/snapshot/snapshotter_internal.h"
 
-#define QUEUED_MS_MAX 15000 /* then its client has repeated it, or is gone */
-#define RETRY_MS      3000
+/* Then its client has repeated it, or is gone. */
+constexpr int QUEUED_MS_MAX = 15000;
+
+constexpr int RETRY_MS = 3000;
 
 /* A delayed message can make a shard list a snapshot after it was compared. */
-#define COMPARE_MS 120000
+constexpr int COMPARE_MS = 120000;
 
 int snapshotter_load_map(struct snapshotter *snapshotter)
 {

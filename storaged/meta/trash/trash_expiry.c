@@ -11,16 +11,16 @@
 #include "storaged/meta/trash/trash_read.h"
 
 /* The collector's other work waits for at most this many ops. */
-#define OPS_MAX 32u
+constexpr unsigned OPS_MAX = 32;
 
-#define CALL_MS  2000
-#define RETRY_MS 2000
+constexpr int CALL_MS = 2000;
+constexpr int RETRY_MS = 2000;
 
 /* The agreed time may step, or come back after a disagreement. */
-#define WAIT_MS_MAX 10000
+constexpr int WAIT_MS_MAX = 10000;
 
 /* See run_recent(). */
-#define RECENT_MS (INT64_C(3) * WAIT_MS_MAX)
+constexpr int64_t RECENT_MS = INT64_C(3) * WAIT_MS_MAX;
 
 struct run {
     struct shard *shard; /* borrowed */

@@ -12,8 +12,8 @@
 #define ENTRIES(series)                                                  \
     "SELECT t.ino, key, removed_ns, since_ms, until_ms, " series ", i.*" \
     " FROM trash t CROSS JOIN inode i ON i.ino = t.ino WHERE "
-#define FIRST_INODE_COLUMN 6
-#define BY_INODE           "(t.ino, key) > (?1, ?3) ORDER BY t.ino, key"
+constexpr int FIRST_INODE_COLUMN = 6;
+#define BY_INODE "(t.ino, key) > (?1, ?3) ORDER BY t.ino, key"
 
 static const char entries_by_inode[] = ENTRIES("series_ns") BY_INODE;
 static const char entries_by_place[] =

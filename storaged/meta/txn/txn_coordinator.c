@@ -320,7 +320,7 @@ static bool take_over(struct txn_coordinator *c,
 }
 
 /* An op that is planned a second time takes about so many. */
-#define TIMEOUT_ROUND_TRIPS 12
+constexpr int TIMEOUT_ROUND_TRIPS = 12;
 
 int txn_coordinator_start(struct txn_coordinator *c,
                           int64_t now_ms,

@@ -26,12 +26,15 @@
 #include "storaged/meta/query/meta_read_txn.h"
 
 /* Timeouts, in milliseconds. */
-#define TXN_RESEND_MS  500   /* resend a request that has no reply, at first */
-#define TXN_PREPARE_MS 10000 /* abort a transaction not yet prepared */
-#define TXN_TIMEOUT_MS 20000 /* fail an op, if round trips are short */
-#define TXN_SCAN_MS    1000  /* interval between database scans */
-#define TXN_ORPHAN_MS  10000 /* a committed part finishes itself */
-#define TXN_LINGER_MS  1000  /* a record waits for an entry to be removed by */
+/* Resend a request that has no reply, at first. */
+constexpr int TXN_RESEND_MS = 500;
+constexpr int TXN_PREPARE_MS = 10000; /* abort a transaction not yet prepared */
+constexpr int TXN_TIMEOUT_MS = 20000; /* fail an op, if round trips are short */
+constexpr int TXN_SCAN_MS = 1000;     /* interval between database scans */
+constexpr int TXN_ORPHAN_MS = 10000;  /* a committed part finishes itself */
+
+/* A record waits for an entry to be removed by. */
+constexpr int TXN_LINGER_MS = 1000;
 
 /* A move of slots from the coordinator's shard, as the cluster map has it. */
 struct txn_move {

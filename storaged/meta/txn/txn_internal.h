@@ -8,10 +8,10 @@
 #include "storaged/meta/txn/txn_steps.h"
 
 /* A return value of txn_reply_error(). */
-#define TXN_UNKNOWN (-1) /* no reply: resend the request */
+constexpr int TXN_UNKNOWN = -1; /* no reply: resend the request */
 
 /* The delay before a failed call is retried. */
-#define TXN_FAIL_WAIT_MS 50
+constexpr int TXN_FAIL_WAIT_MS = 50;
 
 enum txn_op_state {
     TXN_OP_TRY,   /* trying it as a single-shard op */

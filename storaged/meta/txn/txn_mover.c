@@ -9,16 +9,17 @@
 #include "storaged/meta/txn/txn_internal.h"
 
 /* Timeouts, in milliseconds. */
-#define REPLY_MS 2000 /* after a call without a reply, or a full disk */
-#define RETRY_MS 50   /* after a step that has failed or must wait */
+/* After a call without a reply, or a full disk. */
+constexpr int REPLY_MS = 2000;
+constexpr int RETRY_MS = 50; /* after a step that has failed or must wait */
 
 /* If clients change the slots faster than the changes are copied, the move goes
  * on to its next phase after this many chunks without progress. */
-#define STALLS_MAX 16
+constexpr int STALLS_MAX = 16;
 
 /* After this many attempts, the slots are frozen even if transactions have
  * locks in them, which otherwise could delay the move without end. */
-#define FREEZES_MAX 20
+constexpr int FREEZES_MAX = 20;
 
 static uint32_t rows_max(const struct txn_coordinator *c)
 {

@@ -13,9 +13,9 @@
 
 /* Bounds of the exponential backoff between attempts. Those of a batch cost log
  * entries, and not only peeks. */
-#define WAIT_MS_MIN       2
-#define WAIT_MS_MAX       64
-#define BATCH_WAIT_MS_MAX 128
+constexpr int WAIT_MS_MIN = 2;
+constexpr int WAIT_MS_MAX = 64;
+constexpr int BATCH_WAIT_MS_MAX = 128;
 
 /* ------------------------------------------------------------------ calls */
 
@@ -136,7 +136,7 @@ void txn_op_attempt(struct txn_coordinator *c,
 }
 
 /* A transaction holds its locks for about so many round trips. */
-#define WAIT_ROUND_TRIPS_MAX 8
+constexpr int WAIT_ROUND_TRIPS_MAX = 8;
 
 /* The delay has jitter, so that conflicting ops do not keep colliding. */
 void txn_op_back_off(struct txn_coordinator *c,

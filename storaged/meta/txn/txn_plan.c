@@ -10,10 +10,12 @@
 #include "storaged/meta/apply/whole_steps.h"
 
 /* Places in the results of apply_namespace.c. */
-#define PLACE_INODE      1u
-#define PLACE_PARENT     2u
-#define PLACE_NEW_PARENT 3u
-#define PLACE_VICTIM     4u
+enum : unsigned {
+    PLACE_INODE = 1,
+    PLACE_PARENT = 2,
+    PLACE_NEW_PARENT = 3,
+    PLACE_VICTIM = 4,
+};
 
 static uint32_t shard_of(const struct txn_map *map, uint64_t ino)
 {

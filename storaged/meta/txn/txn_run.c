@@ -46,24 +46,23 @@
 #include "storaged/meta/txn/txn_internal.h"
 
 /* The delay before a walk retries a locked directory. */
-#define WALK_WAIT_MS 5
+constexpr int WALK_WAIT_MS = 5;
 
 /* See txn_resend_ms(). A call may wait for a commit before its own. */
-#define RESEND_DOUBLINGS_MAX 3u
-#define RESEND_ROUND_TRIPS   4
+constexpr unsigned RESEND_DOUBLINGS_MAX = 3;
+constexpr int RESEND_ROUND_TRIPS = 4;
 
 /* Maximum number of transactions that one log entry forgets. */
-#define FORGETS_MAX 64u
+constexpr unsigned FORGETS_MAX = 64;
 
 /* The client's ops, Commit, a blank, and the Forgets. */
-#define ENTRY_OPS_MAX (TXN_BATCH_OPS_MAX + 2 + FORGETS_MAX)
+constexpr unsigned ENTRY_OPS_MAX = TXN_BATCH_OPS_MAX + 2 + FORGETS_MAX;
 
 #define BIT(n) (1u << (n))
 
-#define STARTED                                                             \
-    (STATE_BIT(TXN_PREPARE) | STATE_BIT(TXN_WALK) | STATE_BIT(TXN_COMMIT) | \
-     STATE_BIT(TXN_ABORT))
-#define DECIDED (STATE_BIT(TXN_FINISH) | STATE_BIT(TXN_FORGET))
+constexpr uint32_t STARTED = STATE_BIT(TXN_PREPARE) | STATE_BIT(TXN_WALK) |
+                             STATE_BIT(TXN_COMMIT) | STATE_BIT(TXN_ABORT);
+constexpr uint32_t DECIDED = STATE_BIT(TXN_FINISH) | STATE_BIT(TXN_FORGET);
 
 /* The coordinator may also drop a transaction in any state. */
 static const struct state_machine machine = {

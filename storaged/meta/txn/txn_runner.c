@@ -20,10 +20,10 @@
 #include "storaged/meta/txn/txn_serve.h"
 
 /* After this timeout the next replica is tried. All requests are idempotent. */
-#define CALL_MS 1000
+constexpr int CALL_MS = 1000;
 
 /* How often a local part checks whether its recalls have completed. */
-#define RECALL_POLL_MS 2
+constexpr int RECALL_POLL_MS = 2;
 
 enum event_kind {
     EVENT_ADD,    /* a new shard */

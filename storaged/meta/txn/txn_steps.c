@@ -9,10 +9,10 @@
 #include "storaged/raft/log/raft_types.h"
 
 /* Steps of one op with Op.cross_shard: two names and two inodes. */
-#define OP_STEPS_MAX (TXN_BATCH_STEPS_MAX / TXN_BATCH_OPS_MAX)
+constexpr unsigned OP_STEPS_MAX = TXN_BATCH_STEPS_MAX / TXN_BATCH_OPS_MAX;
 
 /* Leaves room in the log entry for the steps and the coordinator's own ops. */
-#define BATCH_BYTES_MAX (RAFT_DATA_MAX / 2)
+constexpr unsigned BATCH_BYTES_MAX = RAFT_DATA_MAX / 2;
 
 static int init(struct txn_steps *steps,
                 const struct txn_map *map,

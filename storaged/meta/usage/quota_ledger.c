@@ -9,11 +9,11 @@
 #include "common/sorted.h"
 
 /* The most that an allowance exceeds the need. It lasts for a second or so. */
-#define SURPLUS_BYTES_MAX (UINT64_C(1) << 30)
-#define SURPLUS_FILES_MAX 32768u
+constexpr uint64_t SURPLUS_BYTES_MAX = UINT64_C(1) << 30;
+constexpr unsigned SURPLUS_FILES_MAX = 32768;
 
 /* After a client has had to wait, allowances have no surplus for this long. */
-#define CONTENTION_MS 200
+constexpr int CONTENTION_MS = 200;
 
 struct hold {
     uint64_t session;

@@ -22,24 +22,24 @@
 #include "storaged/meta/usage/quota_sweep.h"
 #include "storaged/meta/usage/usage_read.h"
 
-#define PAUSE_MS   50   /* between measurements */
-#define REFRESH_MS 1000 /* from a change until the totals are read */
+constexpr int PAUSE_MS = 50;     /* between measurements */
+constexpr int REFRESH_MS = 1000; /* from a change until the totals are read */
 
 /* The largest directories are listed at most this often, and for at most a
  * twentieth of the time. */
-#define LARGEST_MS   5000
-#define LARGEST_PART 20
-#define LARGEST_MAX  10u
+constexpr int LARGEST_MS = 5000;
+constexpr int LARGEST_PART = 20;
+constexpr unsigned LARGEST_MAX = 10;
 
 /* A mount sends a heartbeat at least this often. */
-#define HEARTBEAT_MS 5500
+constexpr int HEARTBEAT_MS = 5500;
 
 /* Under load the shards never run out of shares to deliver. A measurement then
  * covers the paths that change shards at most this often. */
-#define WAVES_MAX 6u
+constexpr unsigned WAVES_MAX = 6;
 
 /* A ticket is the number of a measurement. Each term has its own range. */
-#define TICKET_TERM_SHIFT 36
+constexpr int TICKET_TERM_SHIFT = 36;
 
 struct quota_service {
     struct shard_job job;

@@ -6,7 +6,7 @@
 #include "storaged/meta/shard/shard_job.h"
 
 /* The timeout of a call to another shard. It allows for an election. */
-#define USAGE_CALL_MS 3000
+constexpr int USAGE_CALL_MS = 3000;
 
 struct quota_service; /* the state of the job */
 

@@ -11,8 +11,8 @@
 #include "common/clock.h"
 #include "common/log.h"
 
-#define SWEEP_MS 1000
-#define BATCH    4u
+constexpr int SWEEP_MS = 1000;
+constexpr unsigned BATCH = 4;
 
 struct sweep {
     struct shard_job *job;                 /* borrowed */

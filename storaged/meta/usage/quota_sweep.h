@@ -5,7 +5,8 @@
 
 #include "storaged/meta/shard/shard_job.h"
 
-#define QUOTA_SWEEP_MIN 64u /* fewer quotas cost nothing worth saving */
+/* Fewer quotas cost nothing worth saving. */
+constexpr unsigned QUOTA_SWEEP_MIN = 64;
 
 /* Examine some of the `n` ascending quota keys, from the one after `*last` on,
  * and advance `*last`. `job` is of shard 0. Blocks for about a second at most.

@@ -7,7 +7,7 @@
 #include "proto/stubs.pb-c.h"
 
 /* Rounds of one run, if each leaves a backlog. */
-#define ROUNDS_MAX 32u
+constexpr unsigned ROUNDS_MAX = 32;
 
 struct round {
     const struct usage_host *host; /* borrowed */

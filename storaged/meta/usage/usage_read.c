@@ -9,10 +9,10 @@
 #include "storaged/meta/shard/shard.h"
 #include "storaged/meta/usage/rows/usage_shares.h"
 
-#define ANCESTORS_MAX 64u
+constexpr unsigned ANCESTORS_MAX = 64;
 
 /* Entries that are scanned for one page of subdirectories. */
-#define SCAN_MAX 32768u
+constexpr unsigned SCAN_MAX = 32768;
 
 static int run_query(struct meta_reader *reader,
                      const void *query,

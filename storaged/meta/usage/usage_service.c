@@ -18,16 +18,16 @@
 
 /* How long changes accumulate before they are sent. Delivered ones have waited
  * already, and may have more shards to pass. */
-#define SEND_MS    1000
-#define FORWARD_MS 250
+constexpr int SEND_MS = 1000;
+constexpr int FORWARD_MS = 250;
 
-#define ROWS_MAX 512u
+constexpr unsigned ROWS_MAX = 512;
 
 /* The name pass runs for this long, and then pauses for as long. */
-#define PASS_MS 100
+constexpr int PASS_MS = 100;
 
 /* Disk space for converting one name, in the log and in the database. */
-#define NAME_BYTES 1024u
+constexpr unsigned NAME_BYTES = 1024;
 
 struct usage_service {
     struct shard_job job; /* the sender */

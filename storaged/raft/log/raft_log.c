@@ -18,8 +18,8 @@
 #include "storaged/sql/schema_check.h"
 #include "storaged/sql/wal_vfs.h"
 
-#define LOG_APPLICATION_ID 0x4761624c /* "GabL" */
-#define LOG_CACHE_KIB      8192u
+constexpr int LOG_APPLICATION_ID = 0x4761624c; /* "GabL" */
+constexpr unsigned LOG_CACHE_KIB = 8192;
 
 static_assert(WAL_VFS_SIZE == 16777216, "raft_log_open() limits the WAL to it");
 

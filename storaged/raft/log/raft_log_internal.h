@@ -7,8 +7,8 @@
 #include "storaged/sql/meta_sql.h"
 #include "storaged/sql/redo_log.h"
 
-#define LOG_FORMAT_BASE 1
-#define LOG_FORMAT_REDO 2 /* `meta` has the salt of a redo log */
+constexpr int LOG_FORMAT_BASE = 1;
+constexpr int LOG_FORMAT_REDO = 2; /* `meta` has the salt of a redo log */
 
 enum log_statement {
     LOG_BEGIN,

@@ -48,10 +48,10 @@
 
 /* The checkpoint threshold, in frames. It leaves room for the transaction of a
  * full redo log within the file's preallocated size. */
-#define WAL_PAGES_MAX \
-    ((int)((WAL_VFS_SIZE - REDO_LOG_SIZE * 3 / 2) / WAL_FRAME_SIZE))
+constexpr int WAL_PAGES_MAX =
+    (int)((WAL_VFS_SIZE - REDO_LOG_SIZE * 3 / 2) / WAL_FRAME_SIZE);
 
-#define REDO_RETRY_MS 60000
+constexpr int REDO_RETRY_MS = 60000;
 
 /* Little-endian, without padding. */
 struct entry_header {

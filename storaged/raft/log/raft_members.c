@@ -6,7 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#define FORM_VERSION 1
+constexpr int FORM_VERSION = 1;
 
 /* The unread input. Reading past its end sets `data` to NULL. */
 struct reader {

@@ -11,7 +11,7 @@
 #include "storaged/raft/log/raft_types.h"
 
 /* Maximum size of an address, including its NUL. */
-#define RAFT_ADDRESS_MAX 32u
+constexpr unsigned RAFT_ADDRESS_MAX = 32;
 
 /* Decode and validate a membership.
  * Errors: -EBADMSG wrong encoding, no members or too many, an invalid id or

@@ -6,7 +6,7 @@
 #include <stdint.h>
 
 /* A new log has completed this one. A log of release 0.6.0 has not. */
-#define RAFT_PURGE_FIRST 1u
+constexpr unsigned RAFT_PURGE_FIRST = 1;
 
 struct raft_purge {
     uint32_t number;

@@ -12,8 +12,8 @@
 #include "common/buf.h"
 #include "common/err.h"
 
-#define RAFT_MEMBERS_MAX 15u
-#define RAFT_DATA_MAX    (16u << 20) /* bytes in one entry */
+constexpr unsigned RAFT_MEMBERS_MAX = 15;
+constexpr unsigned RAFT_DATA_MAX = 16u << 20; /* bytes in one entry */
 
 /* Numbered as libraft does; the numbers are on disk and on the wire. */
 enum entry_kind {
@@ -76,7 +76,7 @@ struct raft_saved {
 };
 
 /* A value for `drop_to` that drops all stored entries. */
-#define RAFT_WHOLE_LOG UINT64_MAX
+constexpr uint64_t RAFT_WHOLE_LOG = UINT64_MAX;
 
 /* A write that a replica requests. Its parts are applied atomically, in the
  * order of the members. A group's writes become durable in serial order. */

@@ -23,17 +23,17 @@
 
 /* The limit on remembered senders. Their ids are not checked against the map,
  * because a new node may connect before this one has received its map. */
-#define SENDERS_MAX 1024u
+constexpr unsigned SENDERS_MAX = 1024;
 
-#define LOG_PERIOD_MS 60000
+constexpr int LOG_PERIOD_MS = 60000;
 
 /* How long a stream that is opened on demand may take to connect, and how long
  * it stays after it was last needed. */
-#define CONNECT_MS 1500
-#define KEEP_MS    30000
+constexpr int CONNECT_MS = 1500;
+constexpr int KEEP_MS = 30000;
 
 /* Bytes that a message takes in a frame besides its own: tag and length. */
-#define MESSAGE_PREFIX 6u
+constexpr unsigned MESSAGE_PREFIX = 6;
 
 /* A node to which messages are sent. */
 struct target {

@@ -19,7 +19,7 @@
 #include "proto/raft.pb-c.h"
 
 /* Maximum size of a frame, unless it holds a single message. */
-#define RAFT_PEERS_FRAME_SIZE (1u << 20)
+constexpr unsigned RAFT_PEERS_FRAME_SIZE = 1u << 20;
 
 struct raft_peers;
 

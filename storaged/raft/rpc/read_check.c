@@ -43,15 +43,15 @@
 #include "proto/stubs.pb-c.h"
 
 /* The delay before a failed query to a node is retried. */
-#define RETRY_MS 20
+constexpr int RETRY_MS = 20;
 
 /* A node that failed or was slow is probed again after this time, in addition
  * to the voters that the reads depend on. */
-#define PROBE_MS 1000
+constexpr int PROBE_MS = 1000;
 
 /* The worker keeps its timer for this many rounds without reads, because that
  * costs less than waking it for each read. */
-#define IDLE_ROUNDS 20
+constexpr int IDLE_ROUNDS = 20;
 
 /* Another node. Never freed before the check. */
 struct node {

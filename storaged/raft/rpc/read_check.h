@@ -22,8 +22,8 @@
 
 /* FALLBACK_MS: how long to wait for a reply before the other voters are queried
  * too. TIMEOUT_MS: how long until a read fails, plus two round trips. */
-#define READ_CHECK_FALLBACK_MS 5
-#define READ_CHECK_TIMEOUT_MS  500
+constexpr int READ_CHECK_FALLBACK_MS = 5;
+constexpr int READ_CHECK_TIMEOUT_MS = 500;
 
 struct read_check;
 

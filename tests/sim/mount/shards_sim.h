@@ -14,7 +14,7 @@
 
 #include "client/meta/meta_call.h"
 
-#define SHARDS_SIM_MAX 4u
+constexpr unsigned SHARDS_SIM_MAX = 4;
 
 /* `folder`: where the database lies. */
 void shards_sim_open(const char *folder, uint32_t n_shards);

@@ -17,10 +17,10 @@
 
 #define OK(call) ck_assert_int_eq(call, 0)
 
-#define SMALL    6000u
-#define DOCUMENT 100000u
-#define PHOTO    ((size_t)7 << 19)
-#define N_FILES  600u
+constexpr unsigned SMALL = 6000;
+constexpr unsigned DOCUMENT = 100000;
+constexpr size_t PHOTO = (size_t)7 << 19;
+constexpr unsigned N_FILES = 600;
 
 static const enum file_fake_mode failures[] = { FAKE_NOSPC, FAKE_GONE,
                                                 FAKE_NOSYNC };

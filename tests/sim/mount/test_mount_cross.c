@@ -20,10 +20,10 @@
 
 #include "client/fs/client.h"
 
-#define N_SHARDS  3u
-#define FILES     300u
-#define FILE_SIZE 100u
-#define PATH_SIZE 48u
+constexpr unsigned N_SHARDS = 3;
+constexpr unsigned FILES = 300;
+constexpr unsigned FILE_SIZE = 100;
+constexpr unsigned PATH_SIZE = 48;
 
 static char folder[64];
 static char dirs[N_SHARDS][16]; /* by shard */

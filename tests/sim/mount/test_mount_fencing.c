@@ -19,8 +19,8 @@
 #include "tests/sim/mount/shards_sim.h"
 #include "tests/sim/mount/thread_sim.h"
 
-#define SMALL 300u    /* inline */
-#define LARGE 270000u /* in an object, and worth a clone */
+constexpr unsigned SMALL = 300;    /* inline */
+constexpr unsigned LARGE = 270000; /* in an object, and worth a clone */
 
 #define COUNT(array) ((int)(sizeof(array) / sizeof((array)[0])))
 

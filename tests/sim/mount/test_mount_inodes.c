@@ -33,13 +33,13 @@
 
 #define OK(call) ck_assert_int_eq(call, 0)
 
-#define SEEDS     6
-#define PROGRAMS  3u
-#define FILES     5u
-#define STEPS     150u
-#define BYTES_MAX 40000u
-#define XATTRS    3u
-#define ACL_SIZE  44u
+constexpr int SEEDS = 6;
+constexpr unsigned PROGRAMS = 3;
+constexpr unsigned FILES = 5;
+constexpr unsigned STEPS = 150;
+constexpr unsigned BYTES_MAX = 40000;
+constexpr unsigned XATTRS = 3;
+constexpr unsigned ACL_SIZE = 44;
 
 static char folder[64];
 static struct mount_sim *mounts[2];

@@ -16,7 +16,7 @@
 #define OK(call)      ck_assert_int_eq(call, 0)
 #define CALLER(mount) (&(struct fs_caller){ .client = pair_client(mount) })
 
-#define LISTING_MAX 1024u
+constexpr unsigned LISTING_MAX = 1024;
 
 static struct fs_file *open_as(struct mount_sim *mount, const char *path)
 {

@@ -21,11 +21,11 @@
 
 #define OK(call) ck_assert_int_eq((call), 0)
 
-#define N_SHARDS  3u
-#define N_JOBS    2u
-#define PATH_SIZE 32u
-#define FILE_SIZE 10u
-#define EXPIRY_S  20u
+constexpr unsigned N_SHARDS = 3;
+constexpr unsigned N_JOBS = 2;
+constexpr unsigned PATH_SIZE = 32;
+constexpr unsigned FILE_SIZE = 10;
+constexpr unsigned EXPIRY_S = 20;
 
 /* ------------------------------------------------------------- planted bugs */
 
@@ -576,7 +576,7 @@ END_TEST
 
 /* -------------------------------------------------------------------- turns */
 
-#define N_FILES 600u
+constexpr unsigned N_FILES = 600;
 
 static void *create_files(void *context)
 {

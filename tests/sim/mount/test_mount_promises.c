@@ -22,9 +22,9 @@
 #include "client/fs/client.h"
 #include "client/meta/session_promise.h"
 
-#define SMALL 300u    /* inline */
-#define LARGE 100000u /* in an object */
-#define MIB   ((size_t)1 << 20)
+constexpr unsigned SMALL = 300;    /* inline */
+constexpr unsigned LARGE = 100000; /* in an object */
+constexpr size_t MIB = (size_t)1 << 20;
 
 #define OK(call)      ck_assert_int_eq(call, 0)
 #define CALLER(mount) (&(struct fs_caller){ .client = pair_client(mount) })

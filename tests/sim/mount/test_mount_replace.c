@@ -20,7 +20,7 @@
 
 #include "client/fs/client.h"
 
-#define LARGE 100000u
+constexpr unsigned LARGE = 100000;
 
 /* Inline; in an object, but small enough for a deferred commit; larger. */
 static const size_t sizes[] = { 300, 40000, LARGE };

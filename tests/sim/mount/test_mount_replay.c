@@ -19,8 +19,8 @@
 
 #include "client/fs/client.h"
 
-#define SMALL 300u    /* inline */
-#define LARGE 100000u /* in an object */
+constexpr unsigned SMALL = 300;    /* inline */
+constexpr unsigned LARGE = 100000; /* in an object */
 
 #define OK(call)      ck_assert_int_eq(call, 0)
 #define CALLER(mount) (&(struct fs_caller){ .client = pair_client(mount) })
@@ -502,7 +502,7 @@ END_TEST
 
 /* ------------------------------------------------------------------- order */
 
-#define N_STEPS 12u
+constexpr unsigned N_STEPS = 12;
 
 /* Each step of the program changes an inode of its own. */
 static struct step {

@@ -22,9 +22,9 @@
 #include "client/fs/client.h"
 #include "client/meta/session_impl.h"
 
-#define N_JOBS     6u
-#define THEIRS     'x' /* the tag of what the other mount writes */
-#define THEIR_SIZE 77u
+constexpr unsigned N_JOBS = 6;
+constexpr int THEIRS = 'x'; /* the tag of what the other mount writes */
+constexpr unsigned THEIR_SIZE = 77;
 
 enum tool {
     GZIP,

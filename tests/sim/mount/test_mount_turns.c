@@ -17,12 +17,12 @@
 
 #include "client/fs/client.h"
 
-#define MOUNTS_MAX 8u
+constexpr unsigned MOUNTS_MAX = 8;
 
 /* They take 500 ms, and a simulated message can take 200. */
-#define N_FILES 1000u
+constexpr unsigned N_FILES = 1000;
 
-#define N_INCREMENTS UINT64_C(300)
+constexpr uint64_t N_INCREMENTS = 300;
 
 #define OK(call) ck_assert_int_eq((call), 0)
 

@@ -16,9 +16,9 @@
 #define OK(call)      ck_assert_int_eq(call, 0)
 #define CALLER(mount) (&(struct fs_caller){ .client = pair_client(mount) })
 
-#define N_RANKS  3u
-#define N_WRITES 2000u
-#define STRIDE   8192u
+constexpr unsigned N_RANKS = 3;
+constexpr unsigned N_WRITES = 2000;
+constexpr unsigned STRIDE = 8192;
 
 /* A program with the file open. The last one is on the mount with leases=no. */
 static struct rank {
@@ -155,7 +155,7 @@ START_TEST(ranks_write_separate_parts_side_by_side)
 }
 END_TEST
 
-#define REGION ((uint64_t)1 << 20)
+constexpr uint64_t REGION = (uint64_t)1 << 20;
 
 static uint64_t region_of(uint64_t rank)
 {

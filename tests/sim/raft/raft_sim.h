@@ -16,13 +16,18 @@
 #include <stdint.h>
 
 /* Bugs of the driver; those of raft_group are RAFT_PLANT_*. */
-#define SIM_PLANT_LYING_SYNC    1u /* a write is called durable before it is */
-#define SIM_PLANT_NO_TERM_CHECK 2u /* reads are answered without asking */
+/* A write is called durable before it is. */
+constexpr unsigned SIM_PLANT_LYING_SYNC = 1;
+
+/* Reads are answered without asking. */
+constexpr unsigned SIM_PLANT_NO_TERM_CHECK = 2;
 
 /* What worlds can be. */
-#define SIM_HARSH    1u /* slow disks, many and quick crashes */
-#define SIM_LATE     2u /* messages of earlier connections arrive late */
-#define SIM_RESTLESS 4u /* members change all the time */
+enum : unsigned {
+    SIM_HARSH = 1,    /* slow disks, many and quick crashes */
+    SIM_LATE = 2,     /* messages of earlier connections arrive late */
+    SIM_RESTLESS = 4, /* members change all the time */
+};
 
 struct sim_options {
     uint64_t seed;

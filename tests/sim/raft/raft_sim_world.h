@@ -11,10 +11,10 @@
 #include "tests/sim/raft/raft_read_quorum.h"
 #include "tests/sim/raft/raft_sim.h"
 
-#define SIM_NODES   8u /* numbered 1..SIM_NODES */
-#define SIM_GROUP   7u
-#define SIM_CLUSTER 0x5151u
-#define SIM_READS   64u
+constexpr unsigned SIM_NODES = 8; /* numbered 1..SIM_NODES */
+constexpr unsigned SIM_GROUP = 7;
+constexpr unsigned SIM_CLUSTER = 0x5151;
+constexpr unsigned SIM_READS = 64;
 
 enum sim_kind {
     EV_MESSAGE,

@@ -15,7 +15,7 @@
 #include "tests/run_suite.h"
 #include "tests/sim/usage/usage_world.h"
 
-#define CHANGE GABION__OP__BODY_CHANGE_USAGE
+constexpr int CHANGE = GABION__OP__BODY_CHANGE_USAGE;
 
 static bool is_calm;
 static struct name_pass passes[WORLD_SHARDS];

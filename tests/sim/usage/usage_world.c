@@ -14,9 +14,9 @@
 #include "storaged/meta/query/meta_read_txn.h"
 #include "storaged/meta/txn/txn_plan.h"
 
-#define N_SLOTS     5u
-#define COORDINATOR 9u /* the test, which is no shard */
-#define PENDING_MAX 32u
+constexpr unsigned N_SLOTS = 5;
+constexpr unsigned COORDINATOR = 9; /* the test, which is no shard */
+constexpr unsigned PENDING_MAX = 32;
 
 #define BODY(name)  GABION__OP__BODY_##name
 #define PHASE(name) GABION__SLOT_PHASE__SLOTS_##name

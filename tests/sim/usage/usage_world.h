@@ -6,8 +6,8 @@
 #include "cluster/validate/validate.h"
 #include "tests/lib/meta_fixture.h"
 
-#define WORLD_SHARDS     3u
-#define WORLD_INODES_MAX 2048u /* above all sequence numbers */
+constexpr unsigned WORLD_SHARDS = 3;
+constexpr unsigned WORLD_INODES_MAX = 2048; /* above all sequence numbers */
 
 extern struct meta_fixture world_shards[WORLD_SHARDS];
 extern uint16_t world_slot_shard[METADATA_SLOTS];

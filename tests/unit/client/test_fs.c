@@ -257,7 +257,7 @@ END_TEST
 
 /* ------------------------------------------------------------- directories */
 
-#define N_NAMES 10u
+constexpr unsigned N_NAMES = 10;
 
 struct names {
     unsigned room; /* entries that the current call accepts */

@@ -12,14 +12,14 @@
 
 #include "client/fs/client.h"
 
-#define N_NODES  3u
-#define N_SHARDS 8u
+constexpr unsigned N_NODES = 3;
+constexpr unsigned N_SHARDS = 8;
 
 /* Twice the time between heartbeats. */
-#define WINDOW_MS 6000
+constexpr int WINDOW_MS = 6000;
 
 /* Heartbeats are 3 s apart, and 5 s if the client is at rest. */
-#define REST_PAUSE_MS 4500
+constexpr int REST_PAUSE_MS = 4500;
 
 static struct node_world world;
 

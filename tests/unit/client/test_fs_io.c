@@ -12,7 +12,7 @@
 #include "client/api/fs_cache.h"
 #include "client/fs/client.h"
 
-#define LARGE 100000u /* stored in an object, not inline */
+constexpr unsigned LARGE = 100000; /* stored in an object, not inline */
 
 /* ------------------------------------------------------------------- files */
 

@@ -20,7 +20,7 @@
 #include "client/meta/session_marker.h"
 #include "client/meta/session_promise.h"
 
-#define LARGE_SIZE (200u << 10)
+constexpr unsigned LARGE_SIZE = 200u << 10;
 
 struct process {
     struct client *client;
@@ -405,9 +405,9 @@ END_TEST
 
 /* ----------------------------------------------------------- random changes */
 
-#define N_NAMES    4u
-#define N_STEPS    40u
-#define N_JOURNALS 4u
+constexpr unsigned N_NAMES = 4;
+constexpr unsigned N_STEPS = 40;
+constexpr unsigned N_JOURNALS = 4;
 
 static const char *const names[N_NAMES] = { "a", "b", "c", "d" };
 

@@ -18,9 +18,9 @@
 #include "tests/lib/host_dirs.h"
 #include "tests/run_suite.h"
 
-#define NS_PER_S INT64_C(1000000000)
-#define DAY      86400
-#define NODES    3u
+constexpr int64_t NS_PER_S = 1000000000;
+constexpr int DAY = 86400;
+constexpr unsigned NODES = 3;
 
 /* In place of an offset: why a node has not replied. */
 enum {
@@ -85,9 +85,9 @@ START_TEST(a_majority_of_hosts_decides)
 }
 END_TEST
 
-#define HOUR_MS  INT64_C(3600000)
-#define DAY_MS   (24 * HOUR_MS)
-#define START_MS (20000 * DAY_MS)
+constexpr int64_t HOUR_MS = 3600000;
+constexpr int64_t DAY_MS = 24 * HOUR_MS;
+constexpr int64_t START_MS = 20000 * DAY_MS;
 
 START_TEST(a_jump_counts_after_a_day_unless_it_is_taken_back)
 {

@@ -16,8 +16,8 @@
 #include "tests/run_suite.h"
 
 /* One after the other, each for a second, they would outlast PATIENCE_MS. */
-#define N_HUNG      60
-#define PATIENCE_MS 40000
+constexpr int N_HUNG = 60;
+constexpr int PATIENCE_MS = 40000;
 
 static struct node_world world;
 static int sockets[N_HUNG];

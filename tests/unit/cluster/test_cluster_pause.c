@@ -13,7 +13,8 @@
 #include "proto/services.pb-c.h"
 #include "tests/run_suite.h"
 
-#define TXN 7u /* shard 0 coordinates it, and shard 1 has prepared a part */
+/* Shard 0 coordinates it, and shard 1 has prepared a part. */
+constexpr unsigned TXN = 7;
 
 static struct rpc_server *server;
 static struct cluster_map *map;

@@ -20,10 +20,11 @@
 #include "storaged/membership/node_change.h"
 #include "tests/run_suite.h"
 
-#define NODES_MAX  64u
-#define N_BLOCKS   6u /* of the default policy, ec:4+2 */
-#define N_SHARDS   16u
-#define TABLE_SIZE (sizeof(uint32_t) * PLACEMENT_PARTITIONS * N_BLOCKS)
+constexpr unsigned NODES_MAX = 64;
+constexpr unsigned N_BLOCKS = 6; /* of the default policy, ec:4+2 */
+constexpr unsigned N_SHARDS = 16;
+constexpr size_t TABLE_SIZE =
+    sizeof(uint32_t) * PLACEMENT_PARTITIONS * N_BLOCKS;
 
 #define THREE_BY_FOUR "aaaabbbbcccc"
 

@@ -19,7 +19,7 @@ static const uint64_t sequences[] = { 1,
                                       (UINT64_C(1) << 40) + 1,
                                       (UINT64_C(1) << 41) - 1 };
 
-#define N_SAMPLES (COUNT(slots) * COUNT(realms) * COUNT(sequences))
+constexpr size_t N_SAMPLES = COUNT(slots) * COUNT(realms) * COUNT(sequences);
 
 static uint64_t sample(size_t index)
 {

@@ -3,7 +3,7 @@
 #include "cluster/calls/leader_search.h"
 #include "tests/run_suite.h"
 
-#define N_CALLS 6u
+constexpr unsigned N_CALLS = 6;
 
 /* The replicas are on nodes 1 and up. */
 static const struct {

@@ -10,9 +10,9 @@
 #include "tests/run_suite.h"
 
 /* In this test a node fails once a year, which is 1,000 ticks. */
-#define TICK_S     (LOSS_YEAR_S / 1000)
-#define N_LISTS    12u
-#define BLOCKS_MAX 6u
+constexpr double TICK_S = LOSS_YEAR_S / 1000;
+constexpr unsigned N_LISTS = 12;
+constexpr unsigned BLOCKS_MAX = 6;
 
 static const struct scenario {
     uint32_t n_nodes, k, m;

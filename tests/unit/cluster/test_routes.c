@@ -11,8 +11,8 @@
 #include "common/rpc/rpc_server.h"
 #include "tests/run_suite.h"
 
-#define PATIENCE_MS 60000
-#define MISSING     9u /* an inode, and a node */
+constexpr int PATIENCE_MS = 60000;
+constexpr unsigned MISSING = 9; /* an inode, and a node */
 
 static struct rpc_server *server;
 static struct cluster_map *map;

@@ -6,9 +6,9 @@
 #include "cluster/snapshot/snapshot_series.h"
 #include "tests/run_suite.h"
 
-#define HOUR_MS   INT64_C(3600000)
-#define DAY_MS    (24 * HOUR_MS)
-#define FRIDAY_MS INT64_C(1798761600000) /* 2027-01-01 */
+constexpr int64_t HOUR_MS = 3600000;
+constexpr int64_t DAY_MS = 24 * HOUR_MS;
+constexpr int64_t FRIDAY_MS = 1798761600000; /* 2027-01-01 */
 
 #define assert_time(time_ms, expected)                            \
     do {                                                          \

@@ -10,8 +10,8 @@
 #include "common/mix64.h"
 #include "tests/run_suite.h"
 
-#define NODES_MAX 4096u
-#define N_ENTRIES 524288u
+constexpr unsigned NODES_MAX = 4096;
+constexpr unsigned N_ENTRIES = 524288;
 
 static const uint32_t sizes[] = { 33, 64, 100, 1200, NODES_MAX };
 

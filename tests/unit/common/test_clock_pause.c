@@ -9,7 +9,7 @@
 #include "common/clock_pause.h"
 #include "tests/run_suite.h"
 
-#define PAUSE_MS 2000
+constexpr int PAUSE_MS = 2000;
 
 /* Stop this process for PAUSE_MS. */
 static void be_paused(void)

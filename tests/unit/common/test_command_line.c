@@ -8,8 +8,8 @@
 #include "common/command_line.h"
 #include "tests/run_suite.h"
 
-#define N_WORDS_MAX 12
-#define TEXT_SIZE   128
+constexpr int N_WORDS_MAX = 12;
+constexpr int TEXT_SIZE = 128;
 
 static const struct option options[] = {
     { "config", required_argument, nullptr, 'c' },

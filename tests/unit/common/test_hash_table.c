@@ -7,7 +7,7 @@
 #include "common/hash_table.h"
 #include "tests/run_suite.h"
 
-#define ENTRIES 1000u
+constexpr unsigned ENTRIES = 1000;
 
 struct entry {
     unsigned n_visits;

@@ -7,7 +7,7 @@
 #include "common/memory/slices.h"
 #include "tests/run_suite.h"
 
-#define SIZE 50000u
+constexpr unsigned SIZE = 50000;
 
 static const size_t cuts[][2] = { { 0, 0 },
                                   { 1, 2 },

@@ -29,7 +29,7 @@ static const struct row rows[] = {
     { 1, 0, "b", 0.5, { 1, 9 } },         { 1, 0, "b", 0.5, { 2, 0 } },
 };
 
-#define N_ROWS (sizeof rows / sizeof *rows)
+constexpr size_t N_ROWS = sizeof rows / sizeof *rows;
 
 START_TEST(the_first_key_that_differs_decides)
 {

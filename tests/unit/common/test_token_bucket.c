@@ -4,8 +4,8 @@
 #include "common/token_bucket.h"
 #include "tests/run_suite.h"
 
-#define S_NS INT64_C(1000000000)
-#define MIB  (UINT64_C(1) << 20)
+constexpr int64_t S_NS = 1000000000;
+constexpr uint64_t MIB = UINT64_C(1) << 20;
 
 static struct token_bucket token_bucket;
 static int64_t now_ns;

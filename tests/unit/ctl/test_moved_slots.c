@@ -24,7 +24,7 @@
 #define WRAP(name) typeof(name) __real_##name, __wrap_##name
 
 /* The last slot of shard 0, at first. */
-#define SLOT (METADATA_SLOTS / 2 - 1)
+constexpr unsigned SLOT = METADATA_SLOTS / 2 - 1;
 
 /* Keeps a move in the map until a command waits for it. */
 static atomic_bool holds_move;

@@ -10,7 +10,7 @@
 #include "tests/lib/block_fixture.h"
 #include "tests/run_suite.h"
 
-#define LENGTH (1u << 20) /* one block fills a segment */
+constexpr unsigned LENGTH = 1u << 20; /* one block fills a segment */
 
 /* Run a shell command in the data directory. */
 static void shell(const char *command)

@@ -7,7 +7,7 @@
 #include "common/array.h"
 
 /* In the column `is_schedule`, where other rows have 0 or 1. */
-#define KIND_BACKUP 2
+constexpr int KIND_BACKUP = 2;
 
 static int read_version(struct meta_sql *sql, uint64_t *ret_version)
 {

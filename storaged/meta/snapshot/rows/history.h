@@ -29,8 +29,8 @@
 #include "storaged/meta/snapshot/rows/history_tables.h"
 #include "storaged/sql/meta_sql.h"
 
-#define HISTORY_REALMS_CACHED 16u
-#define HISTORY_INODES_CACHED 128u
+constexpr unsigned HISTORY_REALMS_CACHED = 16;
+constexpr unsigned HISTORY_INODES_CACHED = 128;
 
 /* Initialize with only `sql`. Any thread may read the atomic members. */
 struct history {

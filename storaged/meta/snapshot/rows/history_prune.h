@@ -6,7 +6,7 @@
 #include "storaged/meta/snapshot/rows/history.h"
 
 /* The rows that one step examines. */
-#define HISTORY_PRUNE_ROWS 2048u
+constexpr unsigned HISTORY_PRUNE_ROWS = 2048;
 
 /* What pruning needs from the shard. */
 struct history_pruner {

@@ -11,7 +11,7 @@
  * than an index. */
 #pragma once
 
-#define HISTORY_RUN 64
+constexpr int HISTORY_RUN = 64;
 
 /* The numbers are stored in `prune` and `old_run`. Extents are pruned first,
  * because they hold the most space. */

@@ -12,7 +12,7 @@
 #include "common/mix64.h"
 #include "common/thread/lock_guard.h"
 
-#define LOST_SLOTS 1024u
+constexpr unsigned LOST_SLOTS = 1024;
 
 struct name_record {
     uint64_t parent;

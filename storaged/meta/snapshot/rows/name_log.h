@@ -15,7 +15,7 @@
 #include "common/err.h"
 
 /* The number of changes that are kept. */
-#define NAME_LOG_RECORDS 8192u
+constexpr unsigned NAME_LOG_RECORDS = 8192;
 
 struct name_log {
     pthread_mutex_t lock;   /* guards all below */

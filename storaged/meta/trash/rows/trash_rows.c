@@ -7,8 +7,8 @@
 #include "cluster/meta/trash_key.h"
 #include "storaged/meta/db/meta_db_internal.h"
 
-#define MOVES_MAX 16 /* of one directory */
-#define UNDOS_MAX 1024
+constexpr int MOVES_MAX = 16; /* of one directory */
+constexpr int UNDOS_MAX = 1024;
 
 /* An entry keeps the inode itself, with all that refers to its number. */
 PROPERTY_ASSERT(PERMISSIONS, TRASH, KEEP);

@@ -7,12 +7,12 @@
 
 /* Limits of one op, for which other ops wait: the shares that it cleans, and
  * its passes over the dirty ones. */
-#define SHARES_MAX 1024u
-#define PASSES_MAX 16u
+constexpr unsigned SHARES_MAX = 1024;
+constexpr unsigned PASSES_MAX = 16;
 
 /* More inode numbers than a lost replica has used since its last delivery.
  * A recovery skips at least as many. */
-#define SEQUENCE_GAP (UINT64_C(1) << 32)
+constexpr uint64_t SEQUENCE_GAP = UINT64_C(1) << 32;
 
 /* A dirty share, and what it has added to the directory above. */
 struct dirty {

@@ -40,7 +40,7 @@
     " path BLOB, PRIMARY KEY (kind, id)) WITHOUT ROWID;"
 
 /* The value of name_pass.parent once the shard has passed all its entries. */
-#define NAME_PASS_END INT64_MAX
+constexpr int64_t NAME_PASS_END = INT64_MAX;
 
 enum usage_statement {
     USAGE_LINK_INSERT,

@@ -8,7 +8,7 @@
 
 #include "storaged/meta/usage/rows/usage_sql.h"
 
-#define USAGE_TALLY_SIZE 32u
+constexpr unsigned USAGE_TALLY_SIZE = 32;
 
 /* A share, or an amount to add to one. */
 struct usage_share {

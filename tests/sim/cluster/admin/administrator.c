@@ -7,7 +7,7 @@
 #include "tests/sim/cluster/conduct/calm.h"
 #include "tests/sim/cluster/workload/work.h"
 
-#define PATIENCE_NS (20 * SECOND)
+constexpr int64_t PATIENCE_NS = 20 * SECOND;
 
 static bool kills_commands;
 

@@ -6,7 +6,7 @@
 #include "tests/sim/cluster/admin/command.h"
 
 /* For a change to complete once there are no faults. */
-#define SETTLE_NS (180 * SECOND)
+constexpr int64_t SETTLE_NS = 180 * SECOND;
 
 /* Before the programs start. */
 void administrator_prepare(void);

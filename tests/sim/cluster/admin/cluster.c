@@ -10,11 +10,11 @@
 #include "tests/sim/cluster/admin/service.h"
 #include "tests/sim/cluster/disk/disk.h"
 
-#define FIRST_PORT 7700u
-#define MIB        (UINT64_C(1) << 20)
-#define FORM_NS    (60 * SECOND)
-#define KEY_FILE   "/etc/gabion/data.key"
-#define KEY        "000102030405060708090a0b0c0d0e0f"
+constexpr unsigned FIRST_PORT = 7700;
+constexpr uint64_t MIB = UINT64_C(1) << 20;
+constexpr int64_t FORM_NS = 60 * SECOND;
+#define KEY_FILE "/etc/gabion/data.key"
+#define KEY      "000102030405060708090a0b0c0d0e0f"
 
 struct sim_cluster sim_cluster;
 

@@ -4,9 +4,9 @@
 #include "tests/sim/cluster/os/process.h"
 
 /* Of a run with faults, and of any run. */
-#define HOSTS_MAX      16u
-#define NODES_MAX      16u
-#define MANY_NODES_MAX 4096u
+constexpr unsigned HOSTS_MAX = 16;
+constexpr unsigned NODES_MAX = 16;
+constexpr unsigned MANY_NODES_MAX = 4096;
 
 /* The struct lasts until the run ends, also after the node's removal. */
 struct sim_node {

@@ -7,9 +7,9 @@
 
 #include "tests/sim/cluster/admin/cluster.h"
 
-#define LINE_SIZE 1024
-#define WORDS_MAX 32u
-#define RETRY_NS  SECOND
+constexpr int LINE_SIZE = 1024;
+constexpr unsigned WORDS_MAX = 32;
+constexpr int64_t RETRY_NS = SECOND;
 
 /* Fill the array `line` from the arguments of a function like printf(3). */
 #define FORMAT_LINE(line, format)                               \

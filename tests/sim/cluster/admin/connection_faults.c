@@ -6,13 +6,13 @@
 #include "tests/sim/cluster/net/network.h"
 
 /* A fault is abandoned if it meets no packet within this time. */
-#define PACKET_WAIT_NS SECOND
+constexpr int64_t PACKET_WAIT_NS = SECOND;
 
 /* A permanent fault counts until the client has closed the connection, but no
  * longer than this. docs/design/connections.md promises 4 s. */
-#define DETECTION_NS (10 * SECOND)
+constexpr int64_t DETECTION_NS = 10 * SECOND;
 
-#define ANY_CONNECTION (CONNECTION_GRPC | CONNECTION_EXPRESS)
+constexpr int ANY_CONNECTION = CONNECTION_GRPC | CONNECTION_EXPRESS;
 
 struct plan {
     const char *what;

@@ -8,10 +8,10 @@
 #include "tests/sim/cluster/audit/audit.h"
 #include "tests/sim/cluster/disk/disk.h"
 
-#define LOSS_EVENTS (EVENT_DAMAGE | EVENT_NODE_POWER)
+constexpr int LOSS_EVENTS = EVENT_DAMAGE | EVENT_NODE_POWER;
 
 /* Writes may lack a node for this long, until the administrator adds one. */
-#define SHORTAGE_NS (15 * SECOND)
+constexpr int64_t SHORTAGE_NS = 15 * SECOND;
 
 static struct disk *pick_disk(const struct sim_node *node, struct rng *rng)
 {

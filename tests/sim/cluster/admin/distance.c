@@ -5,7 +5,7 @@
 #include "tests/sim/cluster/run/report.h"
 
 /* failures.md, "Distant nodes" */
-#define WAIT_ROUND_TRIPS 200
+constexpr int WAIT_ROUND_TRIPS = 200;
 
 static struct link_fault links[HOSTS_MAX * HOSTS_MAX];
 static unsigned n_links;

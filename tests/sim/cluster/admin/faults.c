@@ -2,16 +2,16 @@
 
 #include <sys/param.h>
 
-#define FORMATION_NS (2 * SECOND)
-#define SPELL_NS     (5 * SECOND)
-#define CATCH_NS     SECOND
-#define MONTH_NS     (SECOND * 3600 * 24 * 30)
+constexpr int64_t FORMATION_NS = 2 * SECOND;
+constexpr int64_t SPELL_NS = 5 * SECOND;
+constexpr int64_t CATCH_NS = SECOND;
+constexpr int64_t MONTH_NS = SECOND * 3600 * 24 * 30;
 
 /* In a tolerant run. With a failover, that still leaves a client its session.
  */
-#define CLIENT_FAULT_NS (2 * SECOND)
+constexpr int64_t CLIENT_FAULT_NS = 2 * SECOND;
 
-#define PERMANENT_ONE_IN 8u
+constexpr unsigned PERMANENT_ONE_IN = 8;
 
 static struct {
     int64_t gap_ns;         /* between faults of the network */

@@ -3,7 +3,7 @@
 #include "tests/sim/cluster/admin/backups.h"
 #include "tests/sim/cluster/admin/history.h"
 
-#define FSCK_ERRORS 1
+constexpr int FSCK_ERRORS = 1;
 
 static bool query(struct rng *rng)
 {

@@ -6,9 +6,11 @@
 #include "tests/sim/cluster/net/network.h"
 #include "tests/sim/cluster/workload/call.h"
 
-#define SESSION_NS (15200 * MILLISECOND) /* until the reaper has acted */
-#define CHANGE_NS  (5 * SECOND)
-#define EVICT_NS   (20 * SECOND)
+/* Until the reaper has acted. */
+constexpr int64_t SESSION_NS = 15200 * MILLISECOND;
+
+constexpr int64_t CHANGE_NS = 5 * SECOND;
+constexpr int64_t EVICT_NS = 20 * SECOND;
 
 /* End the event once the client is up, or with all faults. */
 static void await_mount(struct mount *mount, struct event *event)

@@ -7,8 +7,8 @@
 #include "tests/sim/cluster/admin/service.h"
 #include "tests/sim/cluster/mount/mount.h"
 
-#define ADDITIONS_MAX 2u
-#define RETRY_NS      (2 * SECOND)
+constexpr unsigned ADDITIONS_MAX = 2;
+constexpr int64_t RETRY_NS = 2 * SECOND;
 
 static unsigned n_additions;
 static bool is_adding;

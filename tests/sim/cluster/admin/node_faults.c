@@ -2,7 +2,8 @@
 #include "tests/sim/cluster/admin/faults.h"
 #include "tests/sim/cluster/admin/service.h"
 
-#define POWER_EVENTS (EVENT_NODE_DOWN | EVENT_NODE_KILLED | EVENT_NODE_POWER)
+constexpr int POWER_EVENTS =
+    EVENT_NODE_DOWN | EVENT_NODE_KILLED | EVENT_NODE_POWER;
 
 static bool kill_node(struct rng *rng)
 {

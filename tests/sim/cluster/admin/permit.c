@@ -18,15 +18,15 @@
 #include "tests/sim/cluster/run/report.h"
 
 /* A permit lasts this long, and so does a caller's memory of a failure. */
-#define REST_NS (2 * SECOND)
+constexpr int64_t REST_NS = 2 * SECOND;
 
 /* For brief faults to end, and for their victim to recover. */
-#define RECOVERY_NS (7 * SECOND)
+constexpr int64_t RECOVERY_NS = 7 * SECOND;
 
 /* Between two faults of a client, which must renew its session meanwhile. */
-#define CLIENT_REST_NS (3 * SECOND)
+constexpr int64_t CLIENT_REST_NS = 3 * SECOND;
 
-#define NODE_EVENTS (EVENT_OUTAGE | EVENT_CLOCK)
+constexpr int NODE_EVENTS = EVENT_OUTAGE | EVENT_CLOCK;
 
 static bool is_tolerant;
 static unsigned victims;

@@ -7,7 +7,7 @@
 #include "tests/sim/cluster/mount/mount.h"
 
 /* In a tolerant run no call takes longer, unless it waits for a file lock. */
-#define TOLERATED_WAIT_NS (30 * SECOND)
+constexpr int64_t TOLERATED_WAIT_NS = 30 * SECOND;
 
 /* Let the seed decide. Without this call a run is not tolerant. */
 void permits_choose(void);

@@ -10,11 +10,11 @@
 
 /* How long a request may run before the crash, and a successor take to start.
  */
-#define REQUEST_NS (500 * MILLISECOND)
-#define RESPAWN_NS SECOND
+constexpr int64_t REQUEST_NS = 500 * MILLISECOND;
+constexpr int64_t RESPAWN_NS = SECOND;
 
 /* In a tolerant run, between another fault of a mount and a crash. */
-#define REST_NS (3 * SECOND)
+constexpr int64_t REST_NS = 3 * SECOND;
 
 static int64_t within_ns(int64_t ns)
 {

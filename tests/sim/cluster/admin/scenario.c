@@ -17,8 +17,8 @@
 #include "tests/sim/cluster/workload/work.h"
 
 /* Most waits within a phase have a shorter bound of their own. */
-#define PHASE_NS (900 * SECOND)
-#define MOUNT_NS (60 * SECOND)
+constexpr int64_t PHASE_NS = 900 * SECOND;
+constexpr int64_t MOUNT_NS = 60 * SECOND;
 
 static const char *phase;
 

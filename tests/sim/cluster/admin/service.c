@@ -8,18 +8,19 @@
 #include "tests/sim/cluster/run/report.h"
 
 /* As in gabion-storaged@.service. */
-#define RESTART_NS (2 * SECOND)
-#define STOP_NS    (120 * SECOND)
-#define EXIT_NODE  2
+constexpr int64_t RESTART_NS = 2 * SECOND;
+constexpr int64_t STOP_NS = 120 * SECOND;
+constexpr int EXIT_NODE = 2;
 
-#define START_NS (60 * SECOND)
-#define POLL_NS  (20 * MILLISECOND)
+constexpr int64_t START_NS = 60 * SECOND;
+constexpr int64_t POLL_NS = 20 * MILLISECOND;
 
 /* Each restart in place may double the node's wait. After this many the
  * administrator restarts the service, which resets it. */
-#define EXECUTIONS_MAX 3u
+constexpr unsigned EXECUTIONS_MAX = 3;
 
-#define DISK_EVENTS (EVENT_DISK_FULL | EVENT_DISK_SLOW | EVENT_DISK_FAILING)
+constexpr int DISK_EVENTS =
+    EVENT_DISK_FULL | EVENT_DISK_SLOW | EVENT_DISK_FAILING;
 
 struct service {
     struct sim_node *node; /* borrowed; NULL: it is not supervised */

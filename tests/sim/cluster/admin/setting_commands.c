@@ -7,7 +7,7 @@
 #include "tests/sim/cluster/admin/permit.h"
 #include "tests/sim/cluster/workload/work.h"
 
-#define PARITY_MAX 3u
+constexpr unsigned PARITY_MAX = 3;
 
 static struct period {
     const char *name;

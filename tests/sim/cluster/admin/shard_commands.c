@@ -2,8 +2,8 @@
 #include "tests/sim/cluster/admin/administrator.h"
 #include "tests/sim/cluster/admin/cluster.h"
 
-#define N_SLOTS   1024u
-#define ADDED_MAX 2u
+constexpr unsigned N_SLOTS = 1024;
+constexpr unsigned ADDED_MAX = 2;
 
 static unsigned n_added; /* at least */
 

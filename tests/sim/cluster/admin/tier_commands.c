@@ -4,7 +4,7 @@
 #include "tests/sim/cluster/audit/claim.h"
 #include "tests/sim/cluster/workload/work.h"
 
-#define POLL_NS (3 * SECOND)
+constexpr int64_t POLL_NS = 3 * SECOND;
 
 static bool has_tiers(void)
 {

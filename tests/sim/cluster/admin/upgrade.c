@@ -6,10 +6,10 @@
 #include "tests/sim/cluster/audit/verdict.h"
 #include "tests/sim/cluster/run/report.h"
 
-#define RISE_NS (60 * SECOND)
+constexpr int64_t RISE_NS = 60 * SECOND;
 
 /* The format of a shard's database is its level plus this. */
-#define FORMAT_BASE 9
+constexpr int FORMAT_BASE = 9;
 
 static bool is_chosen;
 static int64_t upgrade_ns; /* 0: the nodes are new from the start */

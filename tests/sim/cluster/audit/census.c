@@ -23,7 +23,7 @@ static int64_t previous_ns;
 
 /* Where a PutBlockRequest has its object: after the cluster's id, and the tags
  * and lengths of the key and of its first field. */
-#define PUT_OBJECT_OFFSET 13u
+constexpr unsigned PUT_OBJECT_OFFSET = 13;
 
 /* A power cut may take all blocks of an object before a census has seen one. */
 struct first_put {

@@ -8,9 +8,9 @@
 #include "tests/sim/cluster/run/report.h"
 
 /* With several, the rate does not fall when the cluster is slow. */
-#define N_WRITERS 8u
+constexpr unsigned N_WRITERS = 8;
 
-#define MOUNT_NS (60 * SECOND)
+constexpr int64_t MOUNT_NS = 60 * SECOND;
 
 static struct {
     struct mount *mount; /* borrowed */

@@ -6,7 +6,7 @@
 
 #include "tests/sim/cluster/admin/command.h"
 
-#define STATUS_NS (120 * SECOND)
+constexpr int64_t STATUS_NS = 120 * SECOND;
 
 const char *const class_names[N_CLASSES] = { "hdd", "ssd" };
 

@@ -3,8 +3,8 @@
 
 #include "tests/sim/cluster/admin/cluster.h"
 
-#define SHARDS_MAX 64u
-#define ALL_NODES  ((1u << NODES_MAX) - 1)
+constexpr unsigned SHARDS_MAX = 64;
+constexpr unsigned ALL_NODES = (1u << NODES_MAX) - 1;
 
 /* What fails together. */
 enum domain {

@@ -11,9 +11,9 @@
 #include "tests/sim/cluster/audit/database.h"
 #include "tests/sim/cluster/run/report.h"
 
-#define ALIGNMENT    64u
-#define FIXED_HEADER 48u
-#define SUMMED_SIZE  4096u
+constexpr unsigned ALIGNMENT = 64;
+constexpr unsigned FIXED_HEADER = 48;
+constexpr unsigned SUMMED_SIZE = 4096;
 
 struct scanned {
     const struct sim_node *node; /* borrowed */

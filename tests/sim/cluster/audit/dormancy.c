@@ -11,22 +11,22 @@
 #include "tests/sim/cluster/audit/verdict.h"
 #include "tests/sim/cluster/net/network.h"
 
-#define SETUP_NS (150 * SECOND)
+constexpr int64_t SETUP_NS = 150 * SECOND;
 
 /* A session times out within this, and a call that is not delayed ends. */
-#define TIMEOUT_NS (17 * SECOND)
-#define PROMPT_NS  (2500 * MILLISECOND)
+constexpr int64_t TIMEOUT_NS = 17 * SECOND;
+constexpr int64_t PROMPT_NS = 2500 * MILLISECOND;
 
 /* Longer than the grace period of orphans. */
-#define LONG_NS (200 * SECOND)
+constexpr int64_t LONG_NS = 200 * SECOND;
 
 #define OWN_DIRECTORY CHURN_DIRECTORY "/sleeper"
 #define LOCKED_PATH   OWN_DIRECTORY "/locked"
 #define STREAM_PATH   OWN_DIRECTORY "/stream"
 #define REMOVED_PATH  OWN_DIRECTORY "/removed"
 
-#define SMALL_SIZE ((size_t)30000)
-#define STEP_SIZE  ((size_t)1 << 20)
+constexpr size_t SMALL_SIZE = 30000;
+constexpr size_t STEP_SIZE = (size_t)1 << 20;
 
 #define EXPECT(call, wanted) expect(call, wanted, #call)
 

@@ -13,10 +13,10 @@
 
 /* The scan for narrow data backs off for up to two minutes, and a loan of an
  * object can last half a minute longer. */
-#define CONVERSION_NS (200 * SECOND)
+constexpr int64_t CONVERSION_NS = 200 * SECOND;
 
-#define SETUP_NS (150 * SECOND)
-#define N_FILES  4u
+constexpr int64_t SETUP_NS = 150 * SECOND;
+constexpr unsigned N_FILES = 4;
 
 /* verdict_condition. Status must not hide a narrow object, so the databases are
  * searched too. */

@@ -9,8 +9,8 @@
 #include "tests/sim/cluster/run/report.h"
 #include "tests/sim/cluster/workload/work.h"
 
-#define MOUNT_NS   (60 * SECOND)
-#define CHUNK_SIZE (1 << 20)
+constexpr int64_t MOUNT_NS = 60 * SECOND;
+constexpr int CHUNK_SIZE = 1 << 20;
 
 /* Snapshots can expire meanwhile. */
 static char *describe(const char *path, int rc)

@@ -14,17 +14,17 @@
 
 /* Retries back off for up to a minute, and the second search after a restart
  * follows a minute later. */
-#define REPAIR_NS (150 * SECOND)
+constexpr int64_t REPAIR_NS = 150 * SECOND;
 
 /* Files stay for 3 minutes after the expiry of a session (mount.md). */
-#define FREEING_NS (300 * SECOND)
+constexpr int64_t FREEING_NS = 300 * SECOND;
 
-#define COMMAND_NS  (120 * SECOND)
-#define AGREEING_NS (60 * SECOND)
+constexpr int64_t COMMAND_NS = 120 * SECOND;
+constexpr int64_t AGREEING_NS = 60 * SECOND;
 
 /* The last segment stays until its tombstones take 1 MiB
  * (design/block-store.md). */
-#define EMPTY_SPACE_MAX (1u << 20)
+constexpr unsigned EMPTY_SPACE_MAX = 1u << 20;
 
 struct recovery {
     struct sim_census *first; /* owned: later objects are not examined */

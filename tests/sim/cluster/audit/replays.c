@@ -10,14 +10,14 @@
 #include "tests/sim/cluster/net/network.h"
 #include "tests/sim/cluster/run/report.h"
 
-#define SETUP_NS (150 * SECOND)
+constexpr int64_t SETUP_NS = 150 * SECOND;
 
-#define N_DIRECTORIES 3u
-#define N_FILES       12u
-#define N_STALE       3u
-#define N_ROUNDS      3u
-#define ATTEMPTS_MAX  8u
-#define FILE_SIZE_MAX ((size_t)6 << 20)
+constexpr unsigned N_DIRECTORIES = 3;
+constexpr unsigned N_FILES = 12;
+constexpr unsigned N_STALE = 3;
+constexpr unsigned N_ROUNDS = 3;
+constexpr unsigned ATTEMPTS_MAX = 8;
+constexpr size_t FILE_SIZE_MAX = (size_t)6 << 20;
 
 #define EXPECT(call) expect(call, #call)
 

@@ -12,16 +12,16 @@
 #include "tests/sim/cluster/audit/verdict.h"
 #include "tests/sim/cluster/net/network.h"
 
-#define N_FILES    6u
-#define WOUNDS_MAX 60u
-#define N_HOPS     8u
-#define FILE_MIN   20000
-#define FILE_SMALL 32000
-#define FILE_MAX   (2 << 20)
+constexpr unsigned N_FILES = 6;
+constexpr unsigned WOUNDS_MAX = 60;
+constexpr unsigned N_HOPS = 8;
+constexpr int FILE_MIN = 20000;
+constexpr int FILE_SMALL = 32000;
+constexpr int FILE_MAX = 2 << 20;
 
 /* failures.md promises "within seconds". */
-#define PROGRESS_NS (40 * SECOND)
-#define SETUP_NS    (150 * SECOND)
+constexpr int64_t PROGRESS_NS = 40 * SECOND;
+constexpr int64_t SETUP_NS = 150 * SECOND;
 
 /* What comes upon the damage. */
 enum finder {

@@ -7,7 +7,7 @@
 #include "tests/sim/cluster/audit/audit.h"
 #include "tests/sim/cluster/audit/census.h"
 
-#define METADATA_FILES (FILE_RAFT | FILE_SHARD | FILE_IDENTITY)
+constexpr int METADATA_FILES = FILE_RAFT | FILE_SHARD | FILE_IDENTITY;
 
 /* When the loss of each node's files was last permitted, or 0. */
 static int64_t permitted_ns[NODES_MAX];

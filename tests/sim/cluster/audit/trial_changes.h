@@ -6,8 +6,8 @@
 #include "tests/sim/cluster/run/seed.h"
 
 /* For a command of a trial, and for a promise. */
-#define TRIAL_PATIENCE_NS (8 * SECOND)
-#define TRIAL_POLL_NS     (700 * MILLISECOND)
+constexpr int64_t TRIAL_PATIENCE_NS = 8 * SECOND;
+constexpr int64_t TRIAL_POLL_NS = 700 * MILLISECOND;
 
 /* Run one of all the commands that change the map, for `subject` if it needs a
  * node. Returns the name of the change, or NULL if the cluster refuses it. */

@@ -16,12 +16,12 @@
 #include "tests/sim/cluster/run/lane.h"
 
 /* How far the files of a replica can be behind it. */
-#define LAG_NS (2 * SECOND)
+constexpr int64_t LAG_NS = 2 * SECOND;
 
-#define POLL_MAX_NS (10 * SECOND)
+constexpr int64_t POLL_MAX_NS = 10 * SECOND;
 
 /* Indexes from here on stand for copies that are only assumed to exist. */
-#define ASSUMED_INDEX 32u
+constexpr unsigned ASSUMED_INDEX = 32;
 
 /* Returns the claim that is false for a thing that needs `k` parts and should
  * have `m` more, or NULL. */

@@ -3,11 +3,11 @@
 
 #include "tests/sim/cluster/audit/bytes.h"
 
-#define PAGE         ((size_t)4096)
-#define LOG_HEADER   32u
-#define LOG_SALT_AT  16u
-#define FRAME_HEADER 24u
-#define FRAME        (FRAME_HEADER + PAGE)
+constexpr size_t PAGE = 4096;
+constexpr unsigned LOG_HEADER = 32;
+constexpr unsigned LOG_SALT_AT = 16;
+constexpr unsigned FRAME_HEADER = 24;
+constexpr size_t FRAME = FRAME_HEADER + PAGE;
 
 static inline void wal_add_to_sums(uint32_t sums[2],
                                    const uint8_t *bytes,

@@ -14,34 +14,34 @@
 
 /* Files can be overwritten while this much of the space is unused, and at least
  * two objects (design/repair.md, "Cleaning"). */
-#define UNUSED_PERCENT 15
-#define UNUSED_MIN     (8 << 20)
+constexpr int UNUSED_PERCENT = 15;
+constexpr int UNUSED_MIN = 8 << 20;
 
 /* With an eighth of the reserve, a node keeps this much for the logs of writes
  * into granted ranges, but at most as much as for those ranges. */
-#define LOGS_SIZE (6 << 20)
+constexpr int LOGS_SIZE = 6 << 20;
 
 /* The lines are within this part of the truth. */
-#define ERROR_PART 50
+constexpr int ERROR_PART = 50;
 
 /* An idle cluster has at most this part of dead bytes after CLEAN_NS. Each node
  * may also waste parts of pages in the segment that it is still writing. */
-#define DEAD_PART 10
-#define CLEAN_NS  (600 * SECOND)
-#define WASTE_MAX (INT64_C(1) << 20)
+constexpr int DEAD_PART = 10;
+constexpr int64_t CLEAN_NS = 600 * SECOND;
+constexpr int64_t WASTE_MAX = INT64_C(1) << 20;
 
 /* For nodes that have returned to delete what became garbage meanwhile. */
-#define CATCH_UP_NS (10 * SECOND)
+constexpr int64_t CATCH_UP_NS = 10 * SECOND;
 
 /* For a removed file to be freed, once no mount can have it open. */
-#define RELEASE_NS (30 * SECOND)
+constexpr int64_t RELEASE_NS = 30 * SECOND;
 
 /* For a mount to use a node again that has returned. */
-#define RETURN_NS (6 * SECOND)
+constexpr int64_t RETURN_NS = 6 * SECOND;
 
 /* The bits that all ids of a shard's own objects have: common/object_id.h. */
-#define COPY_SESSION ((UINT64_C(1) << 48) - 1)
-#define ORPHANS_MAX  (UINT64_C(2) << 20)
+constexpr uint64_t COPY_SESSION = (UINT64_C(1) << 48) - 1;
+constexpr uint64_t ORPHANS_MAX = UINT64_C(2) << 20;
 
 enum line {
     DATA,

@@ -15,20 +15,20 @@
 #include "tests/sim/cluster/classes/user.h"
 #include "tests/sim/cluster/run/lane.h"
 
-#define PERCENT 15u
+constexpr unsigned PERCENT = 15;
 
-#define GAP_NS   SECOND
-#define STEPS_NS (50 * SECOND)
-#define SPILL_NS (30 * SECOND)
-#define RUN_NS   (1800 * SECOND)
+constexpr int64_t GAP_NS = SECOND;
+constexpr int64_t STEPS_NS = 50 * SECOND;
+constexpr int64_t SPILL_NS = 30 * SECOND;
+constexpr int64_t RUN_NS = 1800 * SECOND;
 
 /* For the planner to count a node as failed, or as up again. */
-#define NOTICE_NS (8 * SECOND)
+constexpr int64_t NOTICE_NS = 8 * SECOND;
 
 /* For a mount to get a new map, and to use a node that has returned or has
  * space again. */
-#define MAP_NS    SECOND
-#define RETURN_NS (4 * SECOND)
+constexpr int64_t MAP_NS = SECOND;
+constexpr int64_t RETURN_NS = 4 * SECOND;
 
 static enum level levels[N_CLASSES];
 static const struct sim_node *failed; /* borrowed; NULL: none */

@@ -20,24 +20,24 @@
 #include "tests/sim/cluster/disk/disk.h"
 #include "tests/sim/cluster/run/lane.h"
 
-#define PERCENT 4u
+constexpr unsigned PERCENT = 4;
 
-#define MIB        (UINT64_C(1) << 20)
-#define MIB_PIECES ((unsigned)(MIB / PIECE_SIZE))
+constexpr uint64_t MIB = UINT64_C(1) << 20;
+constexpr unsigned MIB_PIECES = (unsigned)(MIB / PIECE_SIZE);
 
 /* Without parity. Objects have their smallest size in such a cluster. */
-#define CAPACITY (960 * MIB)
+constexpr uint64_t CAPACITY = 960 * MIB;
 
 /* A hot tier is full with less than this on a node. */
-#define HEADROOM (16 * MIB)
+constexpr uint64_t HEADROOM = 16 * MIB;
 
-#define GAP_NS   SECOND
-#define STEPS_NS (50 * SECOND)
-#define STEP_NS  (1800 * SECOND)
+constexpr int64_t GAP_NS = SECOND;
+constexpr int64_t STEPS_NS = 50 * SECOND;
+constexpr int64_t STEP_NS = 1800 * SECOND;
 
-#define RUNS_MAX   128u
-#define RIVALS_MAX 4u
-#define N_SLOTS    1024u
+constexpr unsigned RUNS_MAX = 128;
+constexpr unsigned RIVALS_MAX = 4;
+constexpr unsigned N_SLOTS = 1024;
 
 #define TIERS "ec:2+1,ssd --cold ec:2+1,hdd --after 30d"
 

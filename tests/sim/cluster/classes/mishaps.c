@@ -8,20 +8,20 @@
 #include "tests/sim/cluster/disk/disk.h"
 #include "tests/sim/cluster/net/network.h"
 
-#define RUN_NS (7200 * SECOND)
+constexpr int64_t RUN_NS = 7200 * SECOND;
 
 /* For the cleaning and the moves that follow some work. */
-#define AFTERMATH_NS SECOND
+constexpr int64_t AFTERMATH_NS = SECOND;
 
 /* The faults of a *spell* hit one node, unless it is a storm. */
-#define SPELL_NS (15 * SECOND)
+constexpr int64_t SPELL_NS = 15 * SECOND;
 
 /* The longest *glitch*: a fault of a link, a connection or a disk. */
-#define GLITCH_NS (500 * MILLISECOND)
+constexpr int64_t GLITCH_NS = 500 * MILLISECOND;
 
 /* With more faults at a time, the programs would make too little progress. */
-#define ACTIVE_MAX   2u
-#define GLITCHES_MAX 5u
+constexpr unsigned ACTIVE_MAX = 2;
+constexpr unsigned GLITCHES_MAX = 5;
 
 enum harm {
     HARM_KILL,

@@ -20,24 +20,24 @@
 #include "tests/sim/cluster/audit/verdict.h"
 #include "tests/sim/cluster/classes/mishaps.h"
 
-#define PERCENT 4u
+constexpr unsigned PERCENT = 4;
 
-#define MIB      (UINT64_C(1) << 20)
-#define N_NODES  6u
-#define CAPACITY (400 * MIB)
-#define RESERVE  (CAPACITY / 100)
+constexpr uint64_t MIB = UINT64_C(1) << 20;
+constexpr unsigned N_NODES = 6;
+constexpr uint64_t CAPACITY = 400 * MIB;
+constexpr uint64_t RESERVE = CAPACITY / 100;
 
 /* Above the reserve. Moves that cost space stop at 16 or 32 MiB. */
-#define ROOM_MIN (8 * MIB)
-#define ROOM_MAX (40 * MIB)
+constexpr uint64_t ROOM_MIN = 8 * MIB;
+constexpr uint64_t ROOM_MAX = 40 * MIB;
 
-#define N_ROUNDS      2u
-#define N_CLONES      24u
-#define IMAGE_SIZE    (2 * MIB)
-#define PIECE_SIZE    32768u
-#define N_DIRECTORIES 8u
-#define LETTER_SIZE   100000u
-#define N_LETTERS     12u /* in a round */
+constexpr unsigned N_ROUNDS = 2;
+constexpr unsigned N_CLONES = 24;
+constexpr uint64_t IMAGE_SIZE = 2 * MIB;
+constexpr unsigned PIECE_SIZE = 32768;
+constexpr unsigned N_DIRECTORIES = 8;
+constexpr unsigned LETTER_SIZE = 100000;
+constexpr unsigned N_LETTERS = 12; /* in a round */
 
 #define TIERS "copies:3,ssd --cold ec:2+1,hdd --after 30d"
 

@@ -11,7 +11,7 @@
 #include "tests/sim/cluster/classes/mishaps.h"
 #include "tests/sim/cluster/mount/syscall.h"
 
-#define CALL_PIECES 256u
+constexpr unsigned CALL_PIECES = 256;
 
 struct model {
     uint32_t pieces[PIECES_MAX]; /* 0: preallocated */

@@ -10,9 +10,9 @@
 
 #include "tests/sim/cluster/run/seed.h"
 
-#define PIECE_SIZE 4096u
-#define PIECES_MAX 32768u /* in a file */
-#define N_FILES    10u
+constexpr unsigned PIECE_SIZE = 4096;
+constexpr unsigned PIECES_MAX = 32768; /* in a file */
+constexpr unsigned N_FILES = 10;
 
 struct run {
     unsigned offset;

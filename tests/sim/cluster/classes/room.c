@@ -5,16 +5,16 @@
 #include "tests/sim/cluster/admin/service.h"
 #include "tests/sim/cluster/disk/disk.h"
 
-#define MIB (UINT64_C(1) << 20)
+constexpr uint64_t MIB = UINT64_C(1) << 20;
 
 /* What logs, repair and the write itself may take while a call is made. */
-#define SLACK (2 * MIB)
+constexpr uint64_t SLACK = 2 * MIB;
 
 /* failures.md, "Full disks": what a replica must have to take over. */
-#define SUCCESSOR_ROOM MIB
+constexpr uint64_t SUCCESSOR_ROOM = MIB;
 
 /* A hot tier is full with less than this above the reserve. */
-#define HEADROOM (16 * MIB)
+constexpr uint64_t HEADROOM = 16 * MIB;
 
 static unsigned n_nodes[N_CLASSES];
 static uint64_t capacity;

@@ -9,14 +9,14 @@
 #include "tests/sim/cluster/audit/churn.h"
 #include "tests/sim/cluster/audit/copies.h"
 
-#define SMALL_SIZE     16000u
-#define LARGE_SIZE_MIN 70000
-#define LARGE_SIZE_MAX 400000
-#define MOUNT_NS       (60 * SECOND)
+constexpr unsigned SMALL_SIZE = 16000;
+constexpr int LARGE_SIZE_MIN = 70000;
+constexpr int LARGE_SIZE_MAX = 400000;
+constexpr int64_t MOUNT_NS = 60 * SECOND;
 
 /* A leader remembers for 5 s that too few replicas had room, and a mount avoids
  * a node that was full or down for a moment. */
-#define AFTERMATH_NS (6 * SECOND)
+constexpr int64_t AFTERMATH_NS = 6 * SECOND;
 
 /* The first ones are those of enum sim_class. */
 enum {

@@ -10,7 +10,7 @@
 
 /* Less than the time after which a lease expires. A call may wait for several
  * recalls, of up to 250 ms each. */
-#define CALL_NS (2 * SECOND)
+constexpr int64_t CALL_NS = 2 * SECOND;
 
 static bool is_calm;
 static bool is_checked;

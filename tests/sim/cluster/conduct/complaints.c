@@ -9,7 +9,7 @@
 #include "tests/sim/cluster/run/report.h"
 #include "tests/sim/cluster/server/server.h"
 
-#define MOVES_PER_SHARD 10u
+constexpr unsigned MOVES_PER_SHARD = 10;
 
 /* No allocation fails, and all processes speak the same protocol. */
 static const char *const impossible[] = {

@@ -7,7 +7,7 @@
 #include "tests/sim/cluster/run/report.h"
 
 /* The slowest jobs scan once a minute, and one can make work for another. */
-#define BACKLOG_NS (200 * SECOND)
+constexpr int64_t BACKLOG_NS = 200 * SECOND;
 
 /* The state of the cluster, its root and trash, and records that expire later.
  */

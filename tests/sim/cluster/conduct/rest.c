@@ -6,12 +6,12 @@
 #include "tests/sim/cluster/admin/cluster.h"
 #include "tests/sim/cluster/admin/command.h"
 
-#define REST_NS  (3 * SECOND)
-#define BOUND_NS (180 * SECOND)
+constexpr int64_t REST_NS = 3 * SECOND;
+constexpr int64_t BOUND_NS = 180 * SECOND;
 
 /* For each node, in REST_NS. */
-#define REQUESTS_MAX 400u
-#define LOCKS_MAX    40000u
+constexpr unsigned REQUESTS_MAX = 400;
+constexpr unsigned LOCKS_MAX = 40000;
 
 #define PERIODIC                                                          \
     "/gabion.@(Rpc/*|Raft/Messages|Raft/TermCheck|Block/NodeStats|"       \

@@ -14,7 +14,7 @@
 #include "tests/sim/cluster/net/network.h"
 #include "tests/sim/cluster/run/report.h"
 
-#define N_INODES 1000000u
+constexpr unsigned N_INODES = 1000000;
 
 /* The newest of a name comes first, and hides the others. */
 struct xattr {

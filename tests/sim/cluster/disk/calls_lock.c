@@ -9,7 +9,7 @@
 #include "tests/sim/cluster/disk/descriptor.h"
 #include "tests/sim/cluster/run/report.h"
 
-#define CHANGEABLE_FLAGS (O_APPEND | O_DIRECT | O_NOATIME | O_NONBLOCK)
+constexpr int CHANGEABLE_FLAGS = O_APPEND | O_DIRECT | O_NOATIME | O_NONBLOCK;
 
 struct range_lock {
     const struct process *owner; /* borrowed */

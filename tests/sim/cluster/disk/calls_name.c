@@ -10,7 +10,7 @@
 #include "tests/sim/cluster/durable/hooks.h"
 #include "tests/sim/cluster/run/report.h"
 
-#define UMASK 022u
+constexpr unsigned UMASK = 022;
 
 REPLACE(open64);
 REPLACE(mkdir);

@@ -9,7 +9,7 @@
 #include "tests/sim/cluster/run/report.h"
 
 /* Headers and the latest records are small, but matter most. */
-#define EDGE_ONE_IN 8u
+constexpr unsigned EDGE_ONE_IN = 8;
 
 enum file_kind file_kind_of(const char *path)
 {

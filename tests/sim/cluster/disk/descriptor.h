@@ -8,8 +8,8 @@
 #include "tests/sim/cluster/disk/vnode.h"
 #include "tests/sim/cluster/os/replace.h"
 
-#define DESCRIPTORS_MAX 2048
-#define FD_LINKS        "/proc/self/fd/"
+constexpr int DESCRIPTORS_MAX = 2048;
+#define FD_LINKS "/proc/self/fd/"
 
 /* The struct lasts until the run ends: see vnode.h. */
 struct description {

@@ -9,12 +9,12 @@
 #include "tests/sim/cluster/disk/pages.h"
 #include "tests/sim/cluster/run/report.h"
 
-#define SEEK_NS           (6 * MILLISECOND)
-#define HDD_NS_PER_KIB    6000
-#define SSD_NS_PER_KIB    500
-#define SLOW_NS_MIN       (5 * MILLISECOND)
-#define SLOW_NS_MAX       (500 * MILLISECOND)
-#define FULL_LEFTOVER_MAX (8 << 20)
+constexpr int64_t SEEK_NS = 6 * MILLISECOND;
+constexpr int HDD_NS_PER_KIB = 6000;
+constexpr int SSD_NS_PER_KIB = 500;
+constexpr int64_t SLOW_NS_MIN = 5 * MILLISECOND;
+constexpr int64_t SLOW_NS_MAX = 500 * MILLISECOND;
+constexpr int FULL_LEFTOVER_MAX = 8 << 20;
 
 struct disk *device_new(struct machine *machine,
                         uint64_t capacity,

@@ -5,7 +5,7 @@
 
 #include "tests/sim/cluster/os/process.h"
 
-#define SECTOR_SIZE 4096u
+constexpr unsigned SECTOR_SIZE = 4096;
 
 /* A bay with a drive, which has one filesystem. It lasts until the run ends. */
 struct disk;

@@ -7,7 +7,7 @@
 #include "tests/sim/cluster/disk/pages.h"
 #include "tests/sim/cluster/durable/hooks.h"
 
-#define READ_AHEAD_SIZE (128u << 10)
+constexpr unsigned READ_AHEAD_SIZE = 128u << 10;
 
 static uint64_t page_start(uint64_t offset)
 {

@@ -10,7 +10,7 @@
 #include "tests/sim/cluster/disk/journal.h"
 #include "tests/sim/cluster/run/report.h"
 
-#define ROOT_CAPACITY (UINT64_C(64) << 30)
+constexpr uint64_t ROOT_CAPACITY = UINT64_C(64) << 30;
 
 struct machine_files {
     struct disk *disks; /* owned: the root filesystem is the first */

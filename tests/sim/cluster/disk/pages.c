@@ -11,10 +11,10 @@
 #include "tests/sim/cluster/disk/journal.h"
 #include "tests/sim/cluster/run/report.h"
 
-#define MAPPED_SIZE_MAX ((size_t)16 << 30)
+constexpr size_t MAPPED_SIZE_MAX = (size_t)16 << 30;
 
 /* One in so many dirty pages reaches the disk before it is changed again. */
-#define EARLY_ONE_IN 16u
+constexpr unsigned EARLY_ONE_IN = 16;
 
 /* ------------------------------------------------------------------ buffers */
 

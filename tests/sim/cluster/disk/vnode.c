@@ -9,10 +9,10 @@
 #include "tests/sim/cluster/disk/pages.h"
 #include "tests/sim/cluster/run/report.h"
 
-#define LINKS_MAX 8
+constexpr int LINKS_MAX = 8;
 
 /* As vm.dirty_expire_centisecs, and the interval of the log of XFS. */
-#define WRITEBACK_NS (30 * SECOND)
+constexpr int64_t WRITEBACK_NS = 30 * SECOND;
 
 static void write_back(void *context)
 {

@@ -12,7 +12,7 @@
 #include "tests/sim/cluster/run/report.h"
 
 /* A deletion that found the disk full has ended within this time. */
-#define FULL_NS (60 * SECOND)
+constexpr int64_t FULL_NS = 60 * SECOND;
 
 [[noreturn]] static void fail(const char *check,
                               struct block_name name,

@@ -14,9 +14,9 @@
 #include "tests/sim/cluster/durable/rules.h"
 #include "tests/sim/cluster/run/report.h"
 
-#define SEAL_SIZE     64u
-#define N_PAGES_AT    28u   /* in the first page */
-#define GENERATION_AT 4084u /* in each page, but not in the log */
+constexpr unsigned SEAL_SIZE = 64;
+constexpr unsigned N_PAGES_AT = 28;      /* in the first page */
+constexpr unsigned GENERATION_AT = 4084; /* in each page, but not in the log */
 
 struct seal {
     bool is_valid; /* or else it claims nothing */

@@ -21,7 +21,7 @@
 #define WRAP(name) typeof(name) __real_##name, __wrap_##name
 
 /* Further syncs that wait at the same time are not checked. */
-#define SYNCS_MAX 64u
+constexpr unsigned SYNCS_MAX = 64;
 
 /* Of this process; NULL until it has opened them. */
 static struct store *own_store;

@@ -13,13 +13,13 @@
 #include "tests/sim/cluster/disk/pages.h"
 #include "tests/sim/cluster/run/report.h"
 
-#define ALIGNMENT    64u
-#define FIXED_HEADER 48u
-#define SUMMED_SIZE  4096u
-#define RECORD_MAX   ((1u << 20) + SUMMED_SIZE)
-#define ENTRY_SIZE   16u /* of a tombstone or a removal */
-#define PLACE_BITS   22u
-#define N_BUCKETS    16384u
+constexpr unsigned ALIGNMENT = 64;
+constexpr unsigned FIXED_HEADER = 48;
+constexpr unsigned SUMMED_SIZE = 4096;
+constexpr unsigned RECORD_MAX = (1u << 20) + SUMMED_SIZE;
+constexpr unsigned ENTRY_SIZE = 16; /* of a tombstone or a removal */
+constexpr unsigned PLACE_BITS = 22;
+constexpr unsigned N_BUCKETS = 16384;
 
 /* A store keeps a tombstone for an object. */
 struct stored_tombstone {

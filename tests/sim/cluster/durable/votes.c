@@ -12,10 +12,10 @@
 #include "tests/sim/cluster/durable/rules.h"
 #include "tests/sim/cluster/run/report.h"
 
-#define GROUPS_MAX    128u
-#define RECORD_HEADER 16u
-#define RECORD_MAX    (128u << 10)
-#define ENTRY_HEADER  32u
+constexpr unsigned GROUPS_MAX = 128;
+constexpr unsigned RECORD_HEADER = 16;
+constexpr unsigned RECORD_MAX = 128u << 10;
+constexpr unsigned ENTRY_HEADER = 32;
 
 struct voter {
     struct vnode *file; /* borrowed: raft.db */

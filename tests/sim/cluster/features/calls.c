@@ -11,14 +11,17 @@
 #include "tests/sim/cluster/features/exact.h"
 #include "tests/sim/cluster/run/report.h"
 
-#define N_DIRECTORIES 2u
-#define N_NAMES       8u /* including those directories, which come first */
-#define N_ROUNDS      12u
-#define SIZE_LIMIT    40000
-#define TARGET        "target"
+constexpr unsigned N_DIRECTORIES = 2;
 
-#define PROTECTING (FS_IMMUTABLE_FL | FS_APPEND_FL)
-#define INHERITED  (FS_NODUMP_FL | FS_NOATIME_FL)
+/* Including those directories, which come first. */
+constexpr unsigned N_NAMES = 8;
+
+constexpr unsigned N_ROUNDS = 12;
+constexpr int SIZE_LIMIT = 40000;
+#define TARGET "target"
+
+constexpr int PROTECTING = FS_IMMUTABLE_FL | FS_APPEND_FL;
+constexpr int INHERITED = FS_NODUMP_FL | FS_NOATIME_FL;
 
 struct name {
     const char *path;           /* borrowed */

@@ -12,11 +12,11 @@
 #include "tests/sim/cluster/workload/redundancy.h"
 
 /* How long a fault may still make calls fail, or delay background work. */
-#define AFTERMATH_NS (40 * SECOND)
+constexpr int64_t AFTERMATH_NS = 40 * SECOND;
 
-#define COMMAND_NS (300 * SECOND)
-#define EXIT_USAGE 3
-#define TEXT_SIZE  1024
+constexpr int64_t COMMAND_NS = 300 * SECOND;
+constexpr int EXIT_USAGE = 3;
+constexpr int TEXT_SIZE = 1024;
 
 /* ------------------------------------------------------------------- checks */
 

@@ -7,13 +7,13 @@
 
 #include "tests/sim/cluster/mount/gateway.h"
 
-#define EPISODE_USERS 2u
+constexpr unsigned EPISODE_USERS = 2;
 
 /* Any result that is no error. */
-#define SUCCESS INT_MAX
+constexpr int SUCCESS = INT_MAX;
 
 /* The result of a write whose later part has failed with an unknown error. */
-#define SHORT_WRITE (-EMSGSIZE)
+constexpr int SHORT_WRITE = -EMSGSIZE;
 
 /* Make a call, unless the episode is abandoned. The value is its result, and
  * negative if the episode is abandoned afterwards. */

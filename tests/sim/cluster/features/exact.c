@@ -6,7 +6,7 @@
 #include "tests/sim/cluster/admin/history.h"
 
 /* A late commit raises the ctime by a nanosecond (design/write-back.md). */
-#define RAISED_NS_MAX 10
+constexpr int RAISED_NS_MAX = 10;
 
 struct exact_time exact_time_since(int64_t began_ns)
 {

@@ -4,8 +4,8 @@
 
 #include "tests/sim/cluster/features/episode.h"
 
-#define EXACT_XATTR     "user.size"
-#define EXACT_XATTR_MAX 5000
+#define EXACT_XATTR "user.size"
+constexpr int EXACT_XATTR_MAX = 5000;
 
 /* A time of the wall clock, which lies between these two. */
 struct exact_time {

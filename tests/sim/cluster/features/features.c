@@ -8,9 +8,9 @@
 #include "tests/sim/cluster/features/manifest.h"
 #include "tests/sim/cluster/run/lane.h"
 
-#define FIRST_UID 70000u
-#define CLEAR_NS  (120 * SECOND)
-#define RETRY_NS  (5 * SECOND)
+constexpr unsigned FIRST_UID = 70000;
+constexpr int64_t CLEAR_NS = 120 * SECOND;
+constexpr int64_t RETRY_NS = 5 * SECOND;
 
 static const struct feature *const features[] = {
     &feature_locks,    &feature_diff,       &feature_restore,
@@ -23,7 +23,7 @@ static const struct feature *const features[] = {
     &feature_calls,    &feature_wrong_date,
 };
 
-#define N_FEATURES (sizeof features / sizeof(void *))
+constexpr size_t N_FEATURES = sizeof features / sizeof(void *);
 
 static const struct feature *chosen[N_FEATURES];
 static unsigned n_chosen;

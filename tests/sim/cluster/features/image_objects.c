@@ -7,8 +7,8 @@
 
 #include "client/api/fs_whole.h"
 
-#define N_PARTS    3u
-#define N_PREFIXES 5u
+constexpr unsigned N_PARTS = 3;
+constexpr unsigned N_PREFIXES = 5;
 
 static const struct fs_condition if_absent = { .kind = FS_IF_ABSENT };
 

@@ -2,9 +2,9 @@
  * they meet under its lease, and a third makes that lease move. */
 #include "tests/sim/cluster/features/episode.h"
 
-#define N_OWNERS 3u
-#define N_BYTES  12u
-#define N_STEPS  120u
+constexpr unsigned N_OWNERS = 3;
+constexpr unsigned N_BYTES = 12;
+constexpr unsigned N_STEPS = 120;
 
 struct owner {
     struct program *program; /* owned */

@@ -8,10 +8,10 @@
 #include "common/mix64.h"
 #include "tests/sim/cluster/run/report.h"
 
-#define XATTR       "user.note"
-#define XATTR_BYTES 2000
-#define FILE_BYTES  200000
-#define PATHS_MAX   256u
+#define XATTR "user.note"
+constexpr int XATTR_BYTES = 2000;
+constexpr int FILE_BYTES = 200000;
+constexpr unsigned PATHS_MAX = 256;
 
 /* ------------------------------------------------------------------ walking */
 

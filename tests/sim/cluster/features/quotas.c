@@ -5,7 +5,7 @@
 #include "tests/sim/cluster/admin/command.h"
 #include "tests/sim/cluster/features/manifest.h"
 
-#define CHUNK_BYTES 8192
+constexpr int CHUNK_BYTES = 8192;
 
 /* -------------------------------------------------------------------- usage */
 

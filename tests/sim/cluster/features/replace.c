@@ -10,12 +10,12 @@
 #include "tests/sim/cluster/run/report.h"
 #include "tests/sim/cluster/workload/contact.h"
 
-#define DOCUMENTS_MAX 32u
-#define PASSES_MAX    3u
-#define EDITIONS_MAX  (1 + 2 * PASSES_MAX)
+constexpr unsigned DOCUMENTS_MAX = 32;
+constexpr unsigned PASSES_MAX = 3;
+constexpr unsigned EDITIONS_MAX = 1 + 2 * PASSES_MAX;
 
 /* As rsync writes. */
-#define STEP_SIZE (256u << 10)
+constexpr unsigned STEP_SIZE = 256u << 10;
 
 /* One version of a document. */
 struct edition {

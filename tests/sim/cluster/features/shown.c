@@ -7,9 +7,9 @@
 
 #include "tests/sim/cluster/features/episode.h"
 
-#define BLOCK    UINT64_C(4096)
-#define N_BLOCKS 48u
-#define N_ROUNDS 6u
+constexpr uint64_t BLOCK = 4096;
+constexpr unsigned N_BLOCKS = 48;
+constexpr unsigned N_ROUNDS = 6;
 
 struct shown_file {
     const char *path;

@@ -12,11 +12,14 @@
 #include "tests/sim/cluster/workload/contact.h"
 #include "tests/sim/cluster/workload/work.h"
 
-#define CURSOR_FILE      "/cursor"
-#define POLL_NS          (20 * MILLISECOND)
-#define LIMIT_NS         (60 * SECOND) /* to start or catch up without faults */
-#define PROBE_NS         (11 * SECOND) /* two heartbeats of an idle mount */
-#define EXIT_UNREACHABLE 2
+#define CURSOR_FILE "/cursor"
+constexpr int64_t POLL_NS = 20 * MILLISECOND;
+
+/* To start or catch up without faults. */
+constexpr int64_t LIMIT_NS = 60 * SECOND;
+
+constexpr int64_t PROBE_NS = 11 * SECOND; /* two heartbeats of an idle mount */
+constexpr int EXIT_UNREACHABLE = 2;
 
 struct listener {
     const char *name;

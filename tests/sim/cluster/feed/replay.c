@@ -10,7 +10,7 @@
 #include "tests/sim/cluster/workload/work.h"
 
 /* For how long after a fault one shard's records may still lag. */
-#define AFTERMATH_NS (20 * SECOND)
+constexpr int64_t AFTERMATH_NS = 20 * SECOND;
 
 /* A name that an inode has, or has had. */
 struct link {

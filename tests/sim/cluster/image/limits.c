@@ -28,8 +28,8 @@
 
 #define WRAP(name) typeof(name) __real_##name, __wrap_##name
 
-#define KIB 1024u
-#define MIB (1u << 20)
+constexpr unsigned KIB = 1024;
+constexpr unsigned MIB = 1u << 20;
 
 struct limit {
     const char *name;

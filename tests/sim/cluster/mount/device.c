@@ -9,15 +9,15 @@
 #include "tests/sim/cluster/run/report.h"
 
 /* These are newer than the header of Debian 12. */
-#define FLAG2_DIRECT_IO_ALLOW_MMAP (1u << 4)
-#define FLAG2_HAS_SYNCFS           (1u << 12)
-#define NOTIFY_PRUNE               9
+constexpr unsigned FLAG2_DIRECT_IO_ALLOW_MMAP = 1u << 4;
+constexpr unsigned FLAG2_HAS_SYNCFS = 1u << 12;
+constexpr int NOTIFY_PRUNE = 9;
 
-#define INTERRUPT_BIT UINT64_C(1)
+constexpr uint64_t INTERRUPT_BIT = 1;
 
 /* After a longer stall, Linux may cache a reply for too long
  * (docs/consistency.md). */
-#define STALL_NS (200 * MILLISECOND)
+constexpr int64_t STALL_NS = 200 * MILLISECOND;
 
 int64_t request_until_ns(const struct request *request, uint64_t s, uint32_t ns)
 {

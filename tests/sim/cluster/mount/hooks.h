@@ -20,7 +20,7 @@ struct fusefs_fds fusefs_inherited(void);
 
 /* The descriptor that a replay inherits, and its exit status. Like the real
  * process it frees nothing, so no status is 0. */
-#define REPLAY_LEDGER_FD 3
+constexpr int REPLAY_LEDGER_FD = 3;
 enum {
     REPLAY_FAILED = 1,
     REPLAY_SAVED,

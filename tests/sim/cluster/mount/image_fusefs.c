@@ -22,7 +22,7 @@
 #include "tests/sim/cluster/os/process.h"
 #include "tests/sim/cluster/os/replace.h"
 
-#define IDLE_WORKERS_MAX 4u
+constexpr unsigned IDLE_WORKERS_MAX = 4;
 
 int fusefs_main(int argc, char **argv);
 

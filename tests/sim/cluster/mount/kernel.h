@@ -8,13 +8,13 @@
 
 #include "tests/sim/cluster/mount/syscall.h"
 
-#define PAGE_BYTES    4096u
-#define REQUEST_PAGES 256u
-#define KNODE_BUCKETS 509u
-#define REQUEST_PARTS 3u
+constexpr unsigned PAGE_BYTES = 4096;
+constexpr unsigned REQUEST_PAGES = 256;
+constexpr unsigned KNODE_BUCKETS = 509;
+constexpr unsigned REQUEST_PARTS = 3;
 
 /* It is newer than the header of Debian 12. */
-#define OPCODE_STATX 52u
+constexpr unsigned OPCODE_STATX = 52;
 
 /* Which cached attributes are invalid. */
 enum {

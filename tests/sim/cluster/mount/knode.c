@@ -8,7 +8,7 @@
 #include "tests/sim/cluster/run/report.h"
 
 /* Linux takes a larger size from a reply before it drops the old last page. */
-#define EXPOSED_NS MILLISECOND
+constexpr int64_t EXPOSED_NS = MILLISECOND;
 
 /* -------------------------------------------------------------------- pages */
 

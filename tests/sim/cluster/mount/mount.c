@@ -15,8 +15,8 @@
 #include "tests/sim/cluster/mount/trap.h"
 #include "tests/sim/cluster/run/report.h"
 
-#define START_NS   (60 * SECOND)
-#define RESTART_NS (100 * MILLISECOND)
+constexpr int64_t START_NS = 60 * SECOND;
+constexpr int64_t RESTART_NS = 100 * MILLISECOND;
 
 static struct mount *mounts[CLIENTS_MAX];
 static unsigned n_mounts;

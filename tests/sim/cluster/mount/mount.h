@@ -9,9 +9,9 @@
 
 #include "tests/sim/cluster/os/process.h"
 
-#define MOUNTS_MAX   4u
-#define GATEWAYS_MAX 2u
-#define CLIENTS_MAX  (MOUNTS_MAX + GATEWAYS_MAX)
+constexpr unsigned MOUNTS_MAX = 4;
+constexpr unsigned GATEWAYS_MAX = 2;
+constexpr unsigned CLIENTS_MAX = MOUNTS_MAX + GATEWAYS_MAX;
 
 enum mount_kind {
     MOUNT_BY_SEED, /* the seed chooses its options */

@@ -13,9 +13,9 @@
 
 #include "client/api/system_call.h"
 
-#define DESCRIPTORS_MAX 64
-#define HELD_MAX        256u
-#define LOCKED_MAX      4u
+constexpr int DESCRIPTORS_MAX = 64;
+constexpr unsigned HELD_MAX = 256;
+constexpr unsigned LOCKED_MAX = 4;
 
 struct open_file {
     struct knode *knode; /* counted; NULL: the descriptor is free */

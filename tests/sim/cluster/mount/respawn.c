@@ -9,7 +9,7 @@
 #include "tests/sim/cluster/mount/orphans.h"
 #include "tests/sim/cluster/run/report.h"
 
-#define PAUSE_NS (100 * MILLISECOND)
+constexpr int64_t PAUSE_NS = 100 * MILLISECOND;
 
 static struct fusefs *newest;
 

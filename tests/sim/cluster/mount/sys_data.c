@@ -9,7 +9,7 @@
 
 #include "tests/sim/cluster/mount/program.h"
 
-#define REQUEST_BYTES ((size_t)REQUEST_PAGES * PAGE_BYTES)
+constexpr size_t REQUEST_BYTES = (size_t)REQUEST_PAGES * PAGE_BYTES;
 
 /* What remains of a read or a write. */
 struct transfer {

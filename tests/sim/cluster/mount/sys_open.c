@@ -8,7 +8,7 @@
 #include "tests/sim/cluster/mount/orphans.h"
 #include "tests/sim/cluster/mount/program.h"
 
-#define KERNEL_O_LARGEFILE 0100000
+constexpr int KERNEL_O_LARGEFILE = 0100000;
 
 static bool is_tmpfile(int flags)
 {

@@ -61,7 +61,7 @@ static const struct {
     JOB("list"),
 };
 
-#define N_KINDS (sizeof kinds / sizeof *kinds)
+constexpr size_t N_KINDS = sizeof kinds / sizeof *kinds;
 
 static LIST_HEAD(, trap) traps;
 

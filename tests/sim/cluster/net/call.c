@@ -8,7 +8,7 @@
 #include "tests/sim/cluster/net/transport.h"
 #include "tests/sim/cluster/run/report.h"
 
-#define OPS_MAX 6u
+constexpr unsigned OPS_MAX = 6;
 
 struct batch {
     grpc_op ops[OPS_MAX];

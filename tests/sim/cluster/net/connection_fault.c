@@ -8,11 +8,11 @@
 #include "tests/sim/cluster/run/report.h"
 
 /* A connection is in use if it has sent a packet within this time. */
-#define IN_USE_NS SECOND
+constexpr int64_t IN_USE_NS = SECOND;
 
 /* The header of a record is no larger, also in TLS. A record that begins in a
  * send begins at its first byte. */
-#define HEADER_SIZE 5u
+constexpr unsigned HEADER_SIZE = 5;
 
 static bool is_open(const struct connection *connection)
 {

@@ -21,7 +21,7 @@
 #include "tests/sim/cluster/run/report.h"
 
 /* With TCP_DEFER_ACCEPT, a connection without input is held back this long. */
-#define DEFERRED_NS SECOND
+constexpr int64_t DEFERRED_NS = SECOND;
 
 struct pending {
     struct tcp *tcp;  /* owned */

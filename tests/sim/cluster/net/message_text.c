@@ -9,10 +9,13 @@
 #include "tests/sim/cluster/net/transport.h"
 #include "tests/sim/cluster/run/report.h"
 
-#define TEXT_MAX      2000
-#define ID_SIZE       16u   /* of an object */
-#define FIRST_INTEGER 0x08u /* the key of field 1, if that is a varint */
-#define NAME_SIZE_MAX 64u
+constexpr int TEXT_MAX = 2000;
+constexpr unsigned ID_SIZE = 16; /* of an object */
+
+/* The key of field 1, if that is a varint. */
+constexpr unsigned FIRST_INTEGER = 0x08;
+
+constexpr unsigned NAME_SIZE_MAX = 64;
 
 static void print_message(FILE *file, const ProtobufCMessage *message);
 

@@ -1,7 +1,7 @@
 #include "tests/sim/cluster/net/network.h"
 
-#define LOOPBACK_NS (10 * MICROSECOND)
-#define SMALL_SIZE  1200u
+constexpr int64_t LOOPBACK_NS = 10 * MICROSECOND;
+constexpr unsigned SMALL_SIZE = 1200;
 
 static LIST_HEAD(, link_fault) faults;
 static struct rng rng;

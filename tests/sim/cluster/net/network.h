@@ -8,7 +8,7 @@
 #include "tests/sim/cluster/os/process.h"
 
 /* Descriptors from here on are sockets, epoll sets and eventfds. */
-#define SOCKET_FD_MIN 1000000
+constexpr int SOCKET_FD_MIN = 1000000;
 
 /* A fault of the packets in one direction. A machine always reaches itself. */
 struct link_fault {
@@ -52,7 +52,7 @@ bool network_encrypts_express(void);
 /* ---------------------------------------------- faults of single connections
  */
 
-#define CONNECTION_TEXT_SIZE 80u
+constexpr unsigned CONNECTION_TEXT_SIZE = 80;
 
 /* It lasts until the run ends. */
 struct connection;
@@ -137,4 +137,4 @@ int64_t network_round_trip_ns(const struct machine *from,
                               size_t size);
 
 /* TCP sends a lost packet again after this long. */
-#define RETRANSMIT_NS (200 * MILLISECOND)
+constexpr int64_t RETRANSMIT_NS = 200 * MILLISECOND;

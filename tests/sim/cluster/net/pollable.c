@@ -11,7 +11,7 @@
 #include "tests/sim/cluster/os/replace.h"
 #include "tests/sim/cluster/run/report.h"
 
-#define POLLABLES_MAX 65536
+constexpr int POLLABLES_MAX = 65536;
 
 static_assert(POLLIN == EPOLLIN && POLLOUT == EPOLLOUT && POLLHUP == EPOLLHUP,
               "both calls use the same events");

@@ -9,7 +9,7 @@
 #include "tests/sim/cluster/run/report.h"
 
 /* TCP_USER_TIMEOUT of a client, as in docs/design/connections.md. */
-#define UNACKNOWLEDGED_NS (2 * SECOND)
+constexpr int64_t UNACKNOWLEDGED_NS = 2 * SECOND;
 
 /* All pointers are borrowed. */
 struct request {
@@ -48,7 +48,7 @@ struct grpc_server {
     grpc_server *next; /* owned */
 };
 
-#define N_BUCKETS 1024u
+constexpr unsigned N_BUCKETS = 1024;
 
 static grpc_server *servers[N_BUCKETS]; /* by the number of the machine */
 

@@ -9,10 +9,10 @@
 #include "tests/sim/cluster/net/transport.h"
 #include "tests/sim/cluster/run/report.h"
 
-#define PIECES_MAX 4u
+constexpr unsigned PIECES_MAX = 4;
 
 /* Shorter messages seldom arrive in pieces. */
-#define LONG_MESSAGE 8192u
+constexpr unsigned LONG_MESSAGE = 8192;
 
 struct grpc_slice_refcount {
     size_t n;

@@ -21,17 +21,17 @@
 #include "tests/sim/cluster/net/network.h"
 #include "tests/sim/cluster/run/report.h"
 
-#define IDLE_NS_DEFAULT (7200 * SECOND)
+constexpr int64_t IDLE_NS_DEFAULT = 7200 * SECOND;
 
 /* One in so many sends of an express connection arrives in two packets. Its
  * greeting does not, because that is shorter than any segment. */
-#define SPLIT_ONE_IN 16u
+constexpr unsigned SPLIT_ONE_IN = 16;
 
 static struct rng rng;
 static size_t buffer_size; /* 0: not chosen yet */
 
 /* The default maximum of tcp_wmem. */
-#define TUNED_SIZE ((size_t)4 << 20)
+constexpr size_t TUNED_SIZE = (size_t)4 << 20;
 
 static bool is_tuned;
 

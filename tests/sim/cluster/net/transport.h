@@ -16,7 +16,7 @@ grpc_channel_credentials *grpc_insecure_credentials_create(void);
 grpc_server_credentials *grpc_insecure_server_credentials_create(void);
 /* NOLINTEND(readability-redundant-declaration) */
 
-#define METHOD_SIZE 64u
+constexpr unsigned METHOD_SIZE = 64;
 
 enum side {
     CLIENT,

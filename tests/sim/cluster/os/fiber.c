@@ -22,11 +22,11 @@
 #define __asan_unpoison_memory_region(address, size)        ((void)0)
 #endif
 
-#define STACK_SIZE ((size_t)1 << 20)
-#define GUARD_SIZE ((size_t)1 << 17)
+constexpr size_t STACK_SIZE = (size_t)1 << 20;
+constexpr size_t GUARD_SIZE = (size_t)1 << 17;
 
 /* Each guard takes two of the 65,530 mappings that Linux allows by default. */
-#define GUARDS_MAX 4096u
+constexpr unsigned GUARDS_MAX = 4096;
 
 struct fiber {
     jmp_buf now;

@@ -28,10 +28,10 @@
 #define IS_CHECKED true
 #endif
 
-#define CALLER      __builtin_return_address(0)
-#define CALLERS_MAX 20u /* in a report */
-#define SEAL        ((uintptr_t)0x9e3779b97f4a7c15u)
-#define POISON_MAX  ((size_t)1024) /* of each block: larger ones are buffers */
+#define CALLER __builtin_return_address(0)
+constexpr unsigned CALLERS_MAX = 20; /* in a report */
+constexpr uintptr_t SEAL = 0x9e3779b97f4a7c15;
+constexpr size_t POISON_MAX = 1024; /* of each block: larger ones are buffers */
 
 struct heap_tag {
     LIST_ENTRY(heap_tag) link;
@@ -43,7 +43,7 @@ struct heap_tag {
 static const uint64_t guard = 0xd6d6d6d6d6d6d6d6u;
 static uint8_t poison_byte = 0xd5;
 
-#define EXTRA (sizeof guard + sizeof(struct heap_tag))
+constexpr size_t EXTRA = sizeof guard + sizeof(struct heap_tag);
 
 REPLACE(malloc);
 REPLACE(calloc);

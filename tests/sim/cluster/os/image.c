@@ -18,7 +18,7 @@
 #include "tests/sim/cluster/run/report.h"
 
 /* Further copies save memory, and take longer to load again. */
-#define WHOLE_COPIES_MAX 64u
+constexpr unsigned WHOLE_COPIES_MAX = 64;
 
 static struct {
     const char *path;

@@ -15,15 +15,15 @@
 #include "tests/sim/cluster/os/replace.h"
 #include "tests/sim/cluster/run/report.h"
 
-#define PREFIX       "127.1."
-#define PER_SUBNET   250u
-#define MACHINES_MAX 8192u
+#define PREFIX "127.1."
+constexpr unsigned PER_SUBNET = 250;
+constexpr unsigned MACHINES_MAX = 8192;
 
 /* The monotonic clock when a machine is ready to start programs. */
-#define BOOT_NS (20 * SECOND)
+constexpr int64_t BOOT_NS = 20 * SECOND;
 
 /* Reading a clock takes this long, so that a loop which polls one ends. */
-#define READ_NS 25
+constexpr int READ_NS = 25;
 
 REPLACE(clock_gettime);
 REPLACE(gettimeofday);

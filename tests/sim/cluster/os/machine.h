@@ -7,7 +7,7 @@
 #include "tests/sim/cluster/os/timer.h"
 
 /* A run begins on 15 January 2027. */
-#define EPOCH_NS (1800000000 * SECOND)
+constexpr int64_t EPOCH_NS = 1800000000 * SECOND;
 
 struct machine {
     char name[16];

@@ -10,7 +10,7 @@
 #include "tests/sim/cluster/os/thread.h"
 #include "tests/sim/cluster/run/seed.h"
 
-#define PROCESS_VARIABLES_MAX 16u
+constexpr unsigned PROCESS_VARIABLES_MAX = 16;
 
 /* In place of an exit status. */
 enum {

@@ -14,13 +14,13 @@
 #include "tests/sim/cluster/run/report.h"
 #include "tests/sim/cluster/run/seed.h"
 
-#define READY_MAX (1u << 20)
+constexpr unsigned READY_MAX = 1u << 20;
 
 /* A turn takes up to this long. All machines share that time. */
-#define TURN_NS 4096u
+constexpr unsigned TURN_NS = 4096;
 
 /* One in so many threads that lose the processor stays away for a while. */
-#define STALL_ONE_IN 64u
+constexpr unsigned STALL_ONE_IN = 64;
 
 static LIST_HEAD(, thread) all;
 static struct thread *ready[READY_MAX]; /* and ended ones, to be freed */

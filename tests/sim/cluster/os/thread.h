@@ -8,8 +8,8 @@
 
 #include "tests/sim/cluster/os/timer.h"
 
-#define THREAD_KEYS_MAX   32u
-#define THREAD_LOCALS_MAX 384u
+constexpr unsigned THREAD_KEYS_MAX = 32;
+constexpr unsigned THREAD_LOCALS_MAX = 384;
 
 struct process;
 

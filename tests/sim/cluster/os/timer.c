@@ -3,7 +3,7 @@
 #include <assert.h>
 #include <sys/param.h>
 
-#define TIMERS_MAX (1u << 22)
+constexpr unsigned TIMERS_MAX = 1u << 22;
 
 struct entry {
     int64_t at_ns;

@@ -4,10 +4,10 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define MICROSECOND INT64_C(1000)
-#define MILLISECOND INT64_C(1000000)
-#define SECOND      INT64_C(1000000000)
-#define NEVER       INT64_MAX
+constexpr int64_t MICROSECOND = 1000;
+constexpr int64_t MILLISECOND = 1000000;
+constexpr int64_t SECOND = 1000000000;
+constexpr int64_t NEVER = INT64_MAX;
 
 struct timer {
     void (*fire)(void *context); /* runs outside any thread, so cannot wait */

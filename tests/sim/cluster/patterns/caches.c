@@ -3,11 +3,11 @@
 
 #include "tests/sim/cluster/patterns/job.h"
 
-#define N_FILES   10u
-#define N_ROUNDS  10u
-#define FILE_SIZE 40000u
-#define LARGE     (16u << 20)
-#define CHUNK     (128u << 10)
+constexpr unsigned N_FILES = 10;
+constexpr unsigned N_ROUNDS = 10;
+constexpr unsigned FILE_SIZE = 40000;
+constexpr unsigned LARGE = 16u << 20;
+constexpr unsigned CHUNK = 128u << 10;
 
 static void make_files(struct job *job)
 {

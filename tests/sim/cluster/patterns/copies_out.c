@@ -6,14 +6,14 @@
 #include "tests/sim/cluster/patterns/job.h"
 #include "tests/sim/cluster/run/report.h"
 
-#define N_DOCUMENTS   300u
-#define DOCUMENT_SIZE 40000u
-#define N_PHOTOS      12u
-#define PHOTO_MIB     3u
-#define MIB           (1u << 20)
+constexpr unsigned N_DOCUMENTS = 300;
+constexpr unsigned DOCUMENT_SIZE = 40000;
+constexpr unsigned N_PHOTOS = 12;
+constexpr unsigned PHOTO_MIB = 3;
+constexpr unsigned MIB = 1u << 20;
 
 /* This has no divisor in common with the numbers of files. */
-#define STRIDE 101u
+constexpr unsigned STRIDE = 101;
 
 DEFINE_ORDER(by_name, struct sys_entry, entry, entry->name);
 DEFINE_ORDER(by_inode, struct sys_entry, entry, entry->ino);

@@ -3,12 +3,15 @@
 
 #include "client/api/fs.h"
 
-#define N_STEPS   200u
-#define N_LONG    600u /* steps during which write-back runs several times */
-#define N_SYNCS   40u
-#define FILE_SIZE 40960u
-#define LINE_SIZE 80u
-#define PAGE      4096u
+constexpr unsigned N_STEPS = 200;
+
+/* Steps during which write-back runs several times. */
+constexpr unsigned N_LONG = 600;
+
+constexpr unsigned N_SYNCS = 40;
+constexpr unsigned FILE_SIZE = 40960;
+constexpr unsigned LINE_SIZE = 80;
+constexpr unsigned PAGE = 4096;
 
 static void make_file(struct job *job)
 {

@@ -7,10 +7,10 @@
 
 #include "tests/sim/cluster/run/report.h"
 
-#define N_PATHS 4u
+constexpr unsigned N_PATHS = 4;
 
 /* A program computes between its calls, while the mount's threads go on. */
-#define COMPUTE_NS (30 * MICROSECOND)
+constexpr int64_t COMPUTE_NS = 30 * MICROSECOND;
 
 static char buffer[1 << 20];
 

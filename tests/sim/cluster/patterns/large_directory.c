@@ -1,8 +1,8 @@
 /* Patterns in a directory that has more names than its first page. */
 #include "tests/sim/cluster/patterns/job.h"
 
-#define N_NAMES 640u
-#define N_STEPS 100u
+constexpr unsigned N_NAMES = 640;
+constexpr unsigned N_STEPS = 100;
 
 /* The order of the names is unrelated to that of the numbers. */
 static const char *path_of(const struct job *job, unsigned number)

@@ -4,9 +4,9 @@
 
 #include "tests/sim/cluster/patterns/job.h"
 
-#define N_FILES   50u
-#define N_ROUNDS  3u
-#define FILE_SIZE 3000u
+constexpr unsigned N_FILES = 50;
+constexpr unsigned N_ROUNDS = 3;
+constexpr unsigned FILE_SIZE = 3000;
 
 static void make_files(struct job *job)
 {

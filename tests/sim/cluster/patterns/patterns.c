@@ -12,7 +12,7 @@
 #include "tests/sim/cluster/patterns/job.h"
 #include "tests/sim/cluster/run/report.h"
 
-#define MOUNT_NS (60 * SECOND)
+constexpr int64_t MOUNT_NS = 60 * SECOND;
 
 static const struct pattern *const tables[] = {
     file_patterns,     large_directory_patterns, lock_patterns, tree_patterns,

@@ -4,15 +4,15 @@
 #include "tests/sim/cluster/patterns/job.h"
 #include "tests/sim/cluster/run/report.h"
 
-#define N_BRANCHES 4u
-#define N_LEAVES   6u /* directories in each branch */
-#define N_FILES    8u /* in each of those */
+constexpr unsigned N_BRANCHES = 4;
+constexpr unsigned N_LEAVES = 6; /* directories in each branch */
+constexpr unsigned N_FILES = 8;  /* in each of those */
 
-#define SMALL_SIZE  500u
-#define MEDIUM_SIZE 20000u /* too large to stay inline */
+constexpr unsigned SMALL_SIZE = 500;
+constexpr unsigned MEDIUM_SIZE = 20000; /* too large to stay inline */
 
-#define N_DOCUMENTS   200u
-#define DOCUMENT_SIZE 100000u
+constexpr unsigned N_DOCUMENTS = 200;
+constexpr unsigned DOCUMENT_SIZE = 100000;
 
 typedef void file_maker(struct job *job, const char *path, size_t size);
 

@@ -7,7 +7,7 @@
 #include "tests/sim/cluster/run/report.h"
 
 /* The mean number of steps that are due at the same time. */
-#define BURST 4
+constexpr int BURST = 4;
 
 struct lane {
     char *name;       /* owned */

@@ -17,7 +17,7 @@
 #include "tests/sim/cluster/os/process.h"
 #include "tests/sim/cluster/run/lane.h"
 
-#define FRAMES_MAX 32
+constexpr int FRAMES_MAX = 32;
 
 struct count {
     char name[96];

@@ -12,7 +12,7 @@
 
 #define WRAP(name) typeof(name) __real_##name, __wrap_##name
 
-#define N_OBJECTS 2000000u
+constexpr unsigned N_OBJECTS = 2000000;
 
 WRAP(topology_is_large);
 WRAP(cluster_map_load);

@@ -14,15 +14,15 @@
 #include "tests/sim/cluster/patterns/patterns.h"
 #include "tests/sim/cluster/scale/shared_maps.h"
 
-#define NODES_MIN      40
-#define NODES_PER_HOST 4
-#define N_DIRECTORIES  8u
-#define FILE_SIZE      (68u << 10)
+constexpr int NODES_MIN = 40;
+constexpr int NODES_PER_HOST = 4;
+constexpr unsigned N_DIRECTORIES = 8;
+constexpr unsigned FILE_SIZE = 68u << 10;
 
-#define DEAD_AFTER_S 10
-#define WAIT_NS      (60 * SECOND)
-#define SETTLE_NS    (25 * SECOND)
-#define IDLE_NS      (10 * SECOND)
+constexpr int DEAD_AFTER_S = 10;
+constexpr int64_t WAIT_NS = 60 * SECOND;
+constexpr int64_t SETTLE_NS = 25 * SECOND;
+constexpr int64_t IDLE_NS = 10 * SECOND;
 
 /* What a phase may cost a node; 0: anything. Leaders call all nodes when they
  * are elected, so a start has a bound only for the mean. */

@@ -6,7 +6,7 @@
 #include "tests/sim/cluster/server/host.h"
 
 /* A crash comes at this time if its point has not. */
-#define WAIT_NS (4 * SECOND)
+constexpr int64_t WAIT_NS = 4 * SECOND;
 
 static struct rng own;
 static bool is_armed;

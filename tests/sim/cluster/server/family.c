@@ -11,7 +11,7 @@
 #include "tests/sim/cluster/disk/disk.h"
 #include "tests/sim/cluster/run/report.h"
 
-#define WORDS_MAX 8u
+constexpr unsigned WORDS_MAX = 8;
 
 /* It lasts until the run ends. */
 struct member {

@@ -9,17 +9,17 @@
 #include "tests/sim/cluster/admin/command.h"
 #include "tests/sim/cluster/server/family.h"
 
-#define FIRST_PORT 7700u
-#define N_SEEDS    8u /* an added node takes the next port */
-#define WORDS_MAX  16u
-#define MIB        (UINT64_C(1) << 20)
+constexpr unsigned FIRST_PORT = 7700;
+constexpr unsigned N_SEEDS = 8; /* an added node takes the next port */
+constexpr unsigned WORDS_MAX = 16;
+constexpr uint64_t MIB = UINT64_C(1) << 20;
 
-#define POLL_NS    (100 * MILLISECOND)
-#define RESTART_NS (2 * SECOND)
-#define READY_NS   (90 * SECOND)
-#define STOP_NS    (60 * SECOND)
-#define RELEASE_NS (60 * SECOND)
-#define COMMAND_NS (300 * SECOND)
+constexpr int64_t POLL_NS = 100 * MILLISECOND;
+constexpr int64_t RESTART_NS = 2 * SECOND;
+constexpr int64_t READY_NS = 90 * SECOND;
+constexpr int64_t STOP_NS = 60 * SECOND;
+constexpr int64_t RELEASE_NS = 60 * SECOND;
+constexpr int64_t COMMAND_NS = 300 * SECOND;
 
 struct host sim_host;
 

@@ -5,7 +5,7 @@
 #include "tests/sim/cluster/disk/disk.h"
 #include "tests/sim/cluster/run/report.h"
 
-#define HOST_DRIVES_MAX 4u
+constexpr unsigned HOST_DRIVES_MAX = 4;
 
 /* It lasts until the run ends. */
 struct drive {

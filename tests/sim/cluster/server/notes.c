@@ -7,14 +7,14 @@
 #include "tests/sim/cluster/mount/syscall.h"
 #include "tests/sim/cluster/run/report.h"
 
-#define FILES_MAX     4096u
-#define FILE_SIZE_MAX (256 << 10)
-#define N_HURRIED     4u
+constexpr unsigned FILES_MAX = 4096;
+constexpr int FILE_SIZE_MAX = 256 << 10;
+constexpr unsigned N_HURRIED = 4;
 
-#define PAUSE_NS (4 * SECOND)
-#define RETRY_NS (200 * MILLISECOND)
-#define MOUNT_NS (60 * SECOND)
-#define WRITE_NS (90 * SECOND)
+constexpr int64_t PAUSE_NS = 4 * SECOND;
+constexpr int64_t RETRY_NS = 200 * MILLISECOND;
+constexpr int64_t MOUNT_NS = 60 * SECOND;
+constexpr int64_t WRITE_NS = 90 * SECOND;
 
 static bool is_note[FILES_MAX];
 static unsigned n_begun;

@@ -20,15 +20,15 @@
 #include "tests/sim/cluster/server/host.h"
 #include "tests/sim/cluster/server/notes.h"
 
-#define PERCENT 8u
+constexpr unsigned PERCENT = 8;
 
-#define GAP_NS      SECOND
-#define RETRY_NS    SECOND
-#define HEALTH_NS   (120 * SECOND)
-#define CHANGE_NS   (180 * SECOND)
-#define CATCH_UP_NS (5 * SECOND)
-#define TRIAL_NS    (4 * SECOND)
-#define RUN_NS      (1800 * SECOND)
+constexpr int64_t GAP_NS = SECOND;
+constexpr int64_t RETRY_NS = SECOND;
+constexpr int64_t HEALTH_NS = 120 * SECOND;
+constexpr int64_t CHANGE_NS = 180 * SECOND;
+constexpr int64_t CATCH_UP_NS = 5 * SECOND;
+constexpr int64_t TRIAL_NS = 4 * SECOND;
+constexpr int64_t RUN_NS = 1800 * SECOND;
 
 /* What status says about the loss of one disk. */
 enum margin {
@@ -442,9 +442,9 @@ static const struct {
     { "server.restart", 90, 1, crash_or_restart },
 };
 
-#define N_STEPS    (sizeof steps / sizeof *steps)
-#define N_DRAWS    16u
-#define WEIGHT_MAX 4u
+constexpr size_t N_STEPS = sizeof steps / sizeof *steps;
+constexpr unsigned N_DRAWS = 16;
+constexpr unsigned WEIGHT_MAX = 4;
 
 static void take_step(struct rng *rng)
 {

@@ -5,8 +5,8 @@
 #include "tests/sim/cluster/mount/gateway.h"
 #include "tests/sim/cluster/workload/inode.h"
 
-#define ACTOR_FILES    3u
-#define PLACE_PATH_MAX 96u
+constexpr unsigned ACTOR_FILES = 3;
+constexpr unsigned PLACE_PATH_MAX = 96;
 
 /* An open file or directory, or a directory whose path never changes. */
 struct handle {

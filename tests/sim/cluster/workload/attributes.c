@@ -9,11 +9,11 @@
 #include "tests/sim/cluster/workload/data.h"
 #include "tests/sim/cluster/workload/stamp.h"
 
-#define XATTR_BYTES_MAX 6000
-#define N_XATTRS        2u
+constexpr int XATTR_BYTES_MAX = 6000;
+constexpr unsigned N_XATTRS = 2;
 
 /* No clock is so wrong that it shows an earlier time. */
-#define MTIME_MAX 1000000
+constexpr int MTIME_MAX = 1000000;
 
 static const char *const xattr_names[N_XATTRS] = { "user.first",
                                                    "user.second" };

@@ -8,16 +8,16 @@
 #include "tests/sim/cluster/workload/contact.h"
 
 /* A request can outlast its call for as long as its session does. */
-#define DOUBT_NS (30 * SECOND)
+constexpr int64_t DOUBT_NS = 30 * SECOND;
 
 /* How long a fault may still delay writeback after it has ended. */
-#define AFTERMATH_NS (20 * SECOND)
+constexpr int64_t AFTERMATH_NS = 20 * SECOND;
 
 /* For a commit and a sync, beyond `writeback_time`. */
-#define WRITEBACK_NS (3 * SECOND)
+constexpr int64_t WRITEBACK_NS = 3 * SECOND;
 
 /* A call that returns so soon has not reached a node. */
-#define LOCAL_NS (100 * MICROSECOND)
+constexpr int64_t LOCAL_NS = 100 * MICROSECOND;
 
 static struct call *newest_change;
 static struct wait_queue changed[N_CHANGE_KINDS];

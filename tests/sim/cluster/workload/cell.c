@@ -3,7 +3,7 @@
 #include <assert.h>
 #include <sys/param.h>
 
-#define VERSIONS_PRINTED 12u
+constexpr unsigned VERSIONS_PRINTED = 12;
 
 /* What one call can find in one cell. */
 struct view {

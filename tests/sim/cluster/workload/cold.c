@@ -11,7 +11,7 @@
 #include "tests/sim/cluster/workload/tree.h"
 
 /* Directories that move during the walk could make it endless. */
-#define DEPTH_MAX 8u
+constexpr unsigned DEPTH_MAX = 8;
 
 /* Unlike walk.h, this expects that any name may change at any time. */
 static void read_directory(struct actor *actor,

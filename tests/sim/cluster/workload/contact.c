@@ -6,15 +6,15 @@
 #include "tests/sim/cluster/admin/permit.h"
 #include "tests/sim/cluster/run/report.h"
 
-#define CONTACT_MACHINES_MAX 2048u
-#define CONTACT_SHARDS_MAX   32u
+constexpr unsigned CONTACT_MACHINES_MAX = 2048;
+constexpr unsigned CONTACT_SHARDS_MAX = 32;
 
 /* A client distrusts its session somewhat before the 15 s are over. */
-#define EXPIRY_NS (13 * SECOND)
-#define SKIP_NS   (5500 * MILLISECOND)
+constexpr int64_t EXPIRY_NS = 13 * SECOND;
+constexpr int64_t SKIP_NS = 5500 * MILLISECOND;
 
 /* From the first reply until the client has acted on it. */
-#define REACTION_NS SECOND
+constexpr int64_t REACTION_NS = SECOND;
 
 struct contact {
     /* When the last accepted heartbeat was sent; 0: the shard is not in use. */

@@ -10,7 +10,7 @@
 #include "tests/sim/cluster/workload/stamp.h"
 #include "tests/sim/cluster/workload/tree.h"
 
-#define N_DOCUMENTS 3u
+constexpr unsigned N_DOCUMENTS = 3;
 
 static struct handle directory;
 static struct handle drafts;

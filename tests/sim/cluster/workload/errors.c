@@ -17,13 +17,13 @@
 #include "tests/sim/cluster/workload/setbacks.h"
 
 /* A call *meets* a fault that has ended no longer than this before it. */
-#define MEETING_NS (2 * SECOND)
+constexpr int64_t MEETING_NS = 2 * SECOND;
 
 /* Until nodes and clients have noticed that a disk has room again. */
-#define ROOM_NS (10 * SECOND)
+constexpr int64_t ROOM_NS = 10 * SECOND;
 
 /* For which a mount protects the originals of lost data. */
-#define PROTECTION_NS (10 * SECOND)
+constexpr int64_t PROTECTION_NS = 10 * SECOND;
 
 /* What is to be excused. All pointers are borrowed. */
 struct failure {
@@ -313,7 +313,7 @@ static const struct excuse {
            EIO),
 };
 
-#define ANY_ERROR 0
+constexpr int ANY_ERROR = 0;
 
 static bool covers(const struct excuse *excuse, int error)
 {

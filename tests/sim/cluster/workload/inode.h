@@ -8,7 +8,7 @@
 #include "tests/sim/cluster/workload/cell.h"
 
 /* A regular file consists of records of one size. */
-#define RECORDS_MAX 12u
+constexpr unsigned RECORDS_MAX = 12;
 
 enum attribute {
     ATTRIBUTE_MODE, /* the bits that differ from INITIAL_MODE */
@@ -20,7 +20,7 @@ enum attribute {
     N_ATTRIBUTES,
 };
 
-#define INITIAL_MODE 0755u
+constexpr unsigned INITIAL_MODE = 0755;
 
 struct entry {
     char *name;         /* owned */

@@ -10,10 +10,10 @@
 #include "tests/sim/cluster/workload/tree.h"
 
 /* The last part of close(2) runs in the background. */
-#define RELEASE_NS SECOND
+constexpr int64_t RELEASE_NS = SECOND;
 
 /* After a fault, a lock may remain until its session has expired. */
-#define AFTERMATH_NS (30 * SECOND)
+constexpr int64_t AFTERMATH_NS = 30 * SECOND;
 
 /* A request for a lock. It lasts until the run ends. */
 struct claim {

@@ -9,8 +9,8 @@
 #include "tests/sim/cluster/workload/stamp.h"
 #include "tests/sim/cluster/workload/tree.h"
 
-#define LINES_MAX         256u
-#define LOGFILE_BYTES_MAX (256u << 10)
+constexpr unsigned LINES_MAX = 256;
+constexpr unsigned LOGFILE_BYTES_MAX = 256u << 10;
 
 struct line {
     uint32_t stamp;

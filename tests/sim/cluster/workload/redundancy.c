@@ -6,10 +6,10 @@
 
 /* To detect that a node is down or back, elect other leaders, outwait the old
  * leases and resolve the transactions. */
-#define FAILOVER_NS (10 * SECOND)
+constexpr int64_t FAILOVER_NS = 10 * SECOND;
 
 /* The others wait for the leases of a faulty client until its session ends. */
-#define SESSION_NS (15 * SECOND)
+constexpr int64_t SESSION_NS = 15 * SECOND;
 
 static bool has_faulty_client(int64_t ns)
 {

@@ -15,7 +15,7 @@ enum setback {
 };
 
 /* A client may end its retries this much early. */
-#define TIMEOUT_SLACK_NS SECOND
+constexpr int64_t TIMEOUT_SLACK_NS = SECOND;
 
 /* When the client last had one, or -1. */
 int64_t setback_last_ns(const struct mount *mount, enum setback kind);

@@ -9,10 +9,10 @@
 #include "tests/sim/cluster/workload/walk.h"
 #include "tests/sim/cluster/workload/work.h"
 
-#define KEPT_MAX  2u
-#define TAKEN_MAX 32u /* the bits of `call.snapshots` */
+constexpr unsigned KEPT_MAX = 2;
+constexpr unsigned TAKEN_MAX = 32; /* the bits of `call.snapshots` */
 
-#define COMMAND_NS (60 * SECOND)
+constexpr int64_t COMMAND_NS = 60 * SECOND;
 
 struct snapshot {
     bool exists;

@@ -7,9 +7,9 @@
 #include "tests/sim/cluster/run/seed.h"
 
 /* Each piece is a different part of one pool of random bytes. */
-#define POOL_OFFSETS 65521u
-#define POOL_STEP    4099u
-#define PHRASE_SIZE  1021u
+constexpr unsigned POOL_OFFSETS = 65521;
+constexpr unsigned POOL_STEP = 4099;
+constexpr unsigned PHRASE_SIZE = 1021;
 
 static size_t *sizes; /* by stamp */
 static uint32_t n_stamps;

@@ -5,8 +5,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define STAMP_SIZE_MIN 16
-#define STAMP_SIZE_MAX (1 << 20)
+constexpr int STAMP_SIZE_MIN = 16;
+constexpr int STAMP_SIZE_MAX = 1 << 20;
 
 /* A new stamp, for a piece of `size` bytes. */
 uint32_t stamp_new(size_t size);

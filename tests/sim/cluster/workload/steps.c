@@ -12,7 +12,7 @@
 #include "tests/sim/cluster/workload/names.h"
 #include "tests/sim/cluster/workload/tree.h"
 
-#define PAGE_BYTES 4096u
+constexpr unsigned PAGE_BYTES = 4096;
 
 static unsigned permanent_percent; /* of the files that programs open */
 

@@ -6,8 +6,8 @@
 #include "tests/sim/cluster/workload/names.h"
 #include "tests/sim/cluster/workload/work.h"
 
-#define TOPS_MAX 5
-#define NEWS_MAX 4u
+constexpr int TOPS_MAX = 5;
+constexpr unsigned NEWS_MAX = 4;
 
 static struct handle root = { .path = WORK_DIRECTORY, .fd = -1 };
 static struct top tops[TOPS_MAX];

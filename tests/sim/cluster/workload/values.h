@@ -5,7 +5,7 @@
 #include <stdint.h>
 #include <stdio.h>
 
-#define VALUES_MAX 11u
+constexpr unsigned VALUES_MAX = 11;
 
 /* All zeros is the empty set. */
 struct values {

@@ -18,7 +18,7 @@
 #include "tests/sim/cluster/workload/walk.h"
 
 /* Once the faults have ended, calls return and succeed within this time. */
-#define RECOVERY_NS (120 * SECOND)
+constexpr int64_t RECOVERY_NS = 120 * SECOND;
 
 typedef void job_cb(struct actor *actor);
 

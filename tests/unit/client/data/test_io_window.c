@@ -7,7 +7,7 @@
 
 #include "client/data/io_window.h"
 
-#define MS INT64_C(1000000)
+constexpr int64_t MS = 1000000;
 
 static unsigned n_threads; /* the jobs that the window lets run */
 

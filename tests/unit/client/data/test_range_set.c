@@ -5,7 +5,7 @@
 
 #include "client/data/extent_map.h"
 
-#define SIZE 200u
+constexpr unsigned SIZE = 200;
 
 static void expect_bytes(const struct extent_map *set, const bool *has)
 {

@@ -5,7 +5,7 @@
 #include "tests/lib/file_fixture.h"
 #include "tests/run_suite.h"
 
-#define PAGE ((size_t)4 * KIB)
+constexpr size_t PAGE = (size_t)4 * KIB;
 
 static struct file *make_database(void)
 {

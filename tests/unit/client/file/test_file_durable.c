@@ -13,8 +13,8 @@
 
 #include "client/file/file_store.h"
 
-#define STRIPE ((size_t)1 << 20)
-#define NEW    (bytes + 4 * STRIPE) /* differs from what write_at() writes */
+constexpr size_t STRIPE = (size_t)1 << 20;
+#define NEW (bytes + 4 * STRIPE) /* differs from what write_at() writes */
 
 static struct file *synced_file(struct file_store *store,
                                 uint64_t ino,
@@ -28,10 +28,10 @@ static struct file *synced_file(struct file_store *store,
 }
 
 /* More than the write memory holds. */
-#define LONG_SIZE (24 * STRIPE)
+constexpr size_t LONG_SIZE = 24 * STRIPE;
 
 /* A stream repeats the bytes of the fixture. */
-#define PERIOD (8 * STRIPE)
+constexpr size_t PERIOD = 8 * STRIPE;
 
 static void write_stripes(struct file *file, uint64_t offset, size_t size)
 {
@@ -98,11 +98,11 @@ static int (*const flushes[])(struct file *) = {
     file_flush, file_flush_keep_errors, file_fsync, by_writeback, by_syncfs,
 };
 
-#define N_FLUSHES (sizeof flushes / sizeof flushes[0])
+constexpr size_t N_FLUSHES = sizeof flushes / sizeof flushes[0];
 
 static const size_t sizes[] = { STRIPE, 5 * STRIPE, LONG_SIZE };
 
-#define N_SIZES (sizeof sizes / sizeof sizes[0])
+constexpr size_t N_SIZES = sizeof sizes / sizeof sizes[0];
 
 START_TEST(new_data_is_durable_once_it_is_committed)
 {

@@ -7,11 +7,11 @@
 
 #include "client/file/file_impl.h"
 
-#define N_EXTENTS 10000u
-#define LENGTH    512u
-#define STRIDE    ((uint64_t)1 << 30)
-#define MIDDLE    (N_EXTENTS / 2)
-#define PAGE      ((uint64_t)LAYOUT_PAGE_SHORT)
+constexpr unsigned N_EXTENTS = 10000;
+constexpr unsigned LENGTH = 512;
+constexpr uint64_t STRIDE = (uint64_t)1 << 30;
+constexpr unsigned MIDDLE = N_EXTENTS / 2;
+constexpr uint64_t PAGE = (uint64_t)LAYOUT_PAGE_SHORT;
 
 static struct file *writer; /* of the other mount */
 static struct file *file;

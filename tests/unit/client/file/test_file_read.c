@@ -9,16 +9,16 @@
 #include "client/file/file.h"
 
 /* What rsync --sparse leaves of pages that are partly zero. */
-#define PAGE      ((size_t)8 * KIB)
-#define PAGE_DATA ((size_t)6 * KIB)
-#define SIZE      ((size_t)8 * MIB)
+constexpr size_t PAGE = (size_t)8 * KIB;
+constexpr size_t PAGE_DATA = (size_t)6 * KIB;
+constexpr size_t SIZE = (size_t)8 * MIB;
 
-#define READ   ((size_t)128 * KIB)
-#define STRIDE ((size_t)64 * KIB)
-#define BLOCK  ((size_t)256 * KIB)
+constexpr size_t READ = (size_t)128 * KIB;
+constexpr size_t STRIDE = (size_t)64 * KIB;
+constexpr size_t BLOCK = (size_t)256 * KIB;
 
 /* Six times the read cache. */
-#define SET_SIZE ((size_t)3 * (size_t)CACHE)
+constexpr size_t SET_SIZE = (size_t)3 * (size_t)CACHE;
 
 static struct file *make_sparse(void)
 {
@@ -118,7 +118,7 @@ START_TEST(scattered_pages_do_not_read_their_chunks_ahead)
 }
 END_TEST
 
-#define N_SCATTERED 1500u
+constexpr unsigned N_SCATTERED = 1500;
 
 /* A file of SET_SIZE that repeats `bytes`, after random writes of `length`. */
 static struct file *make_scattered(size_t length)
@@ -234,8 +234,8 @@ START_TEST(a_view_has_the_zeros_of_holes_without_writing_them)
 }
 END_TEST
 
-#define N_ISLANDS 32u
-#define DISTANCE  (8 * SIZE)
+constexpr unsigned N_ISLANDS = 32;
+constexpr size_t DISTANCE = 8 * SIZE;
 
 /* As cp does, after SEEK_DATA. */
 START_TEST(read_ahead_goes_on_beyond_holes)

@@ -8,7 +8,7 @@
 #include "tests/run_suite.h"
 
 /* The least that allows blocks of 1 MiB. Half of it is for reads. */
-#define CACHE_MIB 96u
+constexpr unsigned CACHE_MIB = 96;
 
 static void start(bool discard)
 {

@@ -7,9 +7,9 @@
 #include "client/data/io_window.h"
 
 /* Long enough that the processor is not the limit, however slow it is. */
-#define DELAY_MS 300
+constexpr int DELAY_MS = 300;
 
-#define N_STRIPES 48u
+constexpr unsigned N_STRIPES = 48;
 
 /* The nodes keep nothing, and the content does not matter. */
 static void start(uint64_t cache_size)

@@ -5,7 +5,7 @@
 #include "tests/lib/file_fixture.h"
 #include "tests/run_suite.h"
 
-#define SIZE 100u
+constexpr unsigned SIZE = 100;
 
 static const struct {
     int rc;       /* of the first commit */
@@ -25,7 +25,7 @@ static const struct {
     { .rc = -EINPROGRESS, .error = -EINPROGRESS, .is_refusal = true },
 };
 
-#define N_ROWS ((int)(sizeof rows / sizeof rows[0]))
+constexpr int N_ROWS = (int)(sizeof rows / sizeof rows[0]);
 
 static struct file *flush_with_error(int row, bool is_closed)
 {

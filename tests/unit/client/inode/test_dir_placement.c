@@ -8,8 +8,8 @@
 
 #include "client/inode/dir_placement.h"
 
-#define N_SHARDS 16u
-#define PARENT   3u
+constexpr unsigned N_SHARDS = 16;
+constexpr unsigned PARENT = 3;
 
 static struct shard_load loads[N_SHARDS];
 
@@ -80,7 +80,7 @@ END_TEST
  */
 
 #define WRAP(name) typeof(name) __wrap_##name
-#define WIDTH      (METADATA_SLOTS / N_SHARDS)
+constexpr unsigned WIDTH = METADATA_SLOTS / N_SHARDS;
 
 static struct dir_placement placement;
 static unsigned n_queries;

@@ -8,7 +8,7 @@
 
 #include "client/inode/inode_impl.h"
 
-#define LARGE (1u << 30)
+constexpr unsigned LARGE = 1u << 30;
 
 static struct inode_table *table;
 static int prune_rc;

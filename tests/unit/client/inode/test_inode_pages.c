@@ -14,8 +14,8 @@
 #include "client/inode/inode_pages.h"
 #include "client/inode/inode_size.h"
 
-#define INO       7u
-#define FILE_SIZE 10000u
+constexpr unsigned INO = 7;
+constexpr unsigned FILE_SIZE = 10000;
 
 static struct inode_table *table;
 static struct inode *inode;

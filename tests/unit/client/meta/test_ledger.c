@@ -13,7 +13,7 @@
 #include "client/ledger/ledger.h"
 #include "client/ledger/ledger_changes.h"
 
-#define LARGE_SIZE (1u << 20)
+constexpr unsigned LARGE_SIZE = 1u << 20;
 
 static int fd;
 static struct ledger *ledger;

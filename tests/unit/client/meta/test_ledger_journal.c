@@ -22,11 +22,11 @@
 #include "client/ledger/ledger_journal.h"
 #include "client/ledger/spool.h"
 
-#define STRIPE_SIZE ((size_t)96 << 10)
-#define PIECE_SIZE  ((size_t)64 << 10)
-#define PAGE        4096u
-#define CHANGES_MAX 2000u
-#define PATIENCE_MS 60000
+constexpr size_t STRIPE_SIZE = (size_t)96 << 10;
+constexpr size_t PIECE_SIZE = (size_t)64 << 10;
+constexpr unsigned PAGE = 4096;
+constexpr unsigned CHANGES_MAX = 2000;
+constexpr int PATIENCE_MS = 60000;
 
 static char folder[] = "/tmp/gabion-journal.XXXXXX";
 static struct arena arena;

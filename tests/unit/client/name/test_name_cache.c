@@ -18,8 +18,8 @@
 #include "client/inode/inode_name.h"
 #include "client/name/name_impl.h"
 
-#define ROOT      1u
-#define BATCH_MAX 128u
+constexpr unsigned ROOT = 1;
+constexpr unsigned BATCH_MAX = 128;
 
 static struct meta_fixture shard;
 static struct inode_table *inodes;

@@ -16,8 +16,8 @@ static const size_t sizes[] = { INLINE_SIZE,     SHORT_SIZE,
                                 FILE_INLINE_MAX, FILE_INLINE_MAX + 1,
                                 256 * KIB,       256 * KIB + 1 };
 
-#define N_KINDS 3 /* the first of `sizes` */
-#define N_SIZES ((int)(sizeof sizes / sizeof *sizes))
+constexpr int N_KINDS = 3; /* the first of `sizes` */
+constexpr int N_SIZES = (int)(sizeof sizes / sizeof *sizes);
 
 /* Atomic: the serial of an object that counts as deleted, or 0. */
 static uint64_t deleted_serial;
@@ -498,7 +498,7 @@ END_TEST
 
 /* ----------------------------------------------------------------- threads */
 
-#define N_THREADS 64u
+constexpr unsigned N_THREADS = 64;
 
 /* A thread that publishes the pattern `index`. */
 struct transfer {

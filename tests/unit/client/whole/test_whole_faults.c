@@ -10,7 +10,7 @@
 
 static const size_t sizes[] = { INLINE_SIZE, SHORT_SIZE, STAGED_SIZE };
 
-#define N_SIZES 3
+constexpr int N_SIZES = 3;
 
 enum fault {
     REPLY_LOST,     /* the request is sent twice */

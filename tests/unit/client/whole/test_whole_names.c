@@ -543,8 +543,8 @@ END_TEST
 
 /* ----------------------------------------------------------------- mutexes */
 
-#define N_THREADS 6u
-#define N_ROUNDS  3u
+constexpr unsigned N_THREADS = 6;
+constexpr unsigned N_ROUNDS = 3;
 
 /* Append a byte to the annotation of `dir`, which fails in a race. Returns NULL
  * after a failure. */

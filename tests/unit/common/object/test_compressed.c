@@ -11,7 +11,7 @@
 #include "tests/lib/objio_world.h"
 #include "tests/run_suite.h"
 
-#define FRAME ((uint64_t)COMPRESSION_FRAME_SIZE)
+constexpr uint64_t FRAME = (uint64_t)COMPRESSION_FRAME_SIZE;
 
 #define COUNT(array) ((int)(sizeof(array) / sizeof(array)[0]))
 

@@ -14,8 +14,8 @@
 #include "tests/lib/objio_world.h"
 #include "tests/run_suite.h"
 
-#define PATIENCE_MS INT64_C(30000)
-#define GETS_MAX    (BLOCK_MORE_MAX + 3)
+constexpr int64_t PATIENCE_MS = 30000;
+constexpr unsigned GETS_MAX = BLOCK_MORE_MAX + 3;
 
 struct get {
     pthread_t thread;

@@ -8,8 +8,8 @@
 #include "tests/run_suite.h"
 
 /* Each of the four data blocks has 32 reads, which make two RPCs. */
-#define N_READS 128u
-#define LENGTH  5000u
+constexpr unsigned N_READS = 128;
+constexpr unsigned LENGTH = 5000;
 
 static struct cluster *make_object(bool is_encrypted)
 {

@@ -115,7 +115,7 @@ static int store_fitted(struct cluster *c)
     return (int)c->policy.k;
 }
 
-#define MIX_NODES_MAX 7u
+constexpr unsigned MIX_NODES_MAX = 7;
 
 static const struct mix_scene {
     uint32_t n_nodes;

@@ -28,7 +28,7 @@
 #include "tests/run_suite.h"
 
 /* Longer than any pause of a pool. */
-#define PATIENCE_MS 100000
+constexpr int PATIENCE_MS = 100000;
 
 static char host[INET_ADDRSTRLEN];
 static char listen_address[32];

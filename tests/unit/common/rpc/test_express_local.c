@@ -11,7 +11,7 @@
 #include "common/rpc/express/express_local.h"
 #include "tests/run_suite.h"
 
-#define PORT 7700
+constexpr int PORT = 7700;
 
 static struct express_ticket ticket;
 static struct express_local_request request;

@@ -11,7 +11,7 @@
 #include "common/rpc/rpc_args.h"
 #include "tests/run_suite.h"
 
-#define STEPS_MAX 100000
+constexpr int STEPS_MAX = 100000;
 
 static int fds[2];
 static struct express_wire *sender;

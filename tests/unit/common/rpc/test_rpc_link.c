@@ -24,11 +24,11 @@
 #include "tests/lib/rpc_world.h"
 #include "tests/run_suite.h"
 
-#define PATIENCE_MS 30000
-#define DAY_MS      86400000
+constexpr int PATIENCE_MS = 30000;
+constexpr int DAY_MS = 86400000;
 
 /* Longer than it takes to declare a server unresponsive. */
-#define VERDICT_MS 6000
+constexpr int VERDICT_MS = 6000;
 
 enum resolver_state {
     RESOLVER_WORKS,

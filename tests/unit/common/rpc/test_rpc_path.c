@@ -21,7 +21,7 @@
 #include "tests/lib/rpc_world.h"
 #include "tests/run_suite.h"
 
-#define PATIENCE_MS 30000
+constexpr int PATIENCE_MS = 30000;
 
 enum {
     RELAY = 1,

@@ -6,7 +6,7 @@
 #include "common/thread/backoff.h"
 #include "tests/run_suite.h"
 
-#define HOUR_MS 3600000
+constexpr int HOUR_MS = 3600000;
 
 static unsigned n_polls;
 

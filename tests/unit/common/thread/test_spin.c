@@ -3,7 +3,7 @@
 #include "common/thread/spin.h"
 #include "tests/run_suite.h"
 
-#define LIMIT_NS 100000
+constexpr int LIMIT_NS = 100000;
 
 static int64_t now_ns;
 static bool is_saturated;

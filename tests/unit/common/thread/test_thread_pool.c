@@ -10,9 +10,9 @@
 #include "common/thread/thread_pool.h"
 #include "tests/run_suite.h"
 
-#define TASKS   16u
-#define POSTS   1000u
-#define THREADS 4u
+constexpr unsigned TASKS = 16;
+constexpr unsigned POSTS = 1000;
+constexpr unsigned THREADS = 4;
 
 static struct thread_pool *pool;
 

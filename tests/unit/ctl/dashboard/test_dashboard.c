@@ -14,12 +14,12 @@
 #include "ctl/dashboard/events.h"
 #include "tests/run_suite.h"
 
-#define N_DISKS 4u /* per host */
-#define N_NODES 12u
+constexpr unsigned N_DISKS = 4; /* per host */
+constexpr unsigned N_NODES = 12;
 
-#define START_S INT64_C(1800000000)
-#define DAY_S   INT64_C(86400)
-#define GIB     (UINT64_C(1) << 30)
+constexpr int64_t START_S = 1800000000;
+constexpr int64_t DAY_S = 86400;
+constexpr uint64_t GIB = UINT64_C(1) << 30;
 
 /* A sample and the memory that it points to. */
 struct scene {

@@ -14,8 +14,8 @@
 #include "ctl/notify/notify_shell.h"
 #include "tests/run_suite.h"
 
-#define DELAY_MS INT64_C(30000)
-#define COMMAND  "printf '%s,' \"$GABION_HEALTH\" >>sent"
+constexpr int64_t DELAY_MS = 30000;
+#define COMMAND "printf '%s,' \"$GABION_HEALTH\" >>sent"
 
 static const struct notice healthy = { .health = "healthy" };
 static const struct notice unknown = { .condition = 1,

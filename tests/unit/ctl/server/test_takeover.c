@@ -21,11 +21,11 @@
 #include "ctl/server/takeover.h"
 #include "tests/run_suite.h"
 
-#define N_DISKS      2u
-#define HISTORY_SIZE 12u
-#define N_HISTORIES  (3 + 3 * N_DISKS)
-#define STATES_MAX   ((size_t)1 << 20)
-#define N_BUCKETS    (2 * STATES_MAX)
+constexpr unsigned N_DISKS = 2;
+constexpr unsigned HISTORY_SIZE = 12;
+constexpr unsigned N_HISTORIES = 3 + 3 * N_DISKS;
+constexpr size_t STATES_MAX = (size_t)1 << 20;
+constexpr size_t N_BUCKETS = 2 * STATES_MAX;
 
 enum replica {
     REPLICA_NONE,
@@ -477,7 +477,7 @@ static const struct {
     { "change-machine", change_machine, false, true },
 };
 
-#define N_MOVES (N_DISKS * sizeof events / sizeof *events)
+constexpr size_t N_MOVES = N_DISKS * sizeof events / sizeof *events;
 
 static struct state *states;
 static uint32_t (*remedies)[N_MOVES]; /* the states to which they lead */

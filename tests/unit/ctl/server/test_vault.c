@@ -8,9 +8,9 @@
 #include "ctl/server/vault.h"
 #include "tests/run_suite.h"
 
-#define N_DISKS 5u
-#define N_STEPS 40u
-#define NEVER   SIZE_MAX
+constexpr unsigned N_DISKS = 5;
+constexpr unsigned N_STEPS = 40;
+constexpr size_t NEVER = SIZE_MAX;
 
 static const uint32_t members[N_DISKS] = { 1, 2, 3, 7, 300 };
 static const struct cipher_key key = { { 1, 2, 3, [31] = 4 } };

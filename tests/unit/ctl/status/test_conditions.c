@@ -18,8 +18,8 @@
 #include "tests/lib/status_scene.h"
 #include "tests/run_suite.h"
 
-#define N_NODES 12u
-#define DAY_S   INT64_C(86400)
+constexpr unsigned N_NODES = 12;
+constexpr int64_t DAY_S = 86400;
 
 /* In every path of a case. */
 #define SECRET "/secret"

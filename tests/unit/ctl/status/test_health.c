@@ -13,7 +13,7 @@
 #include "tests/lib/status_fixture.h"
 #include "tests/run_suite.h"
 
-#define HOUR_MS INT64_C(3600000)
+constexpr int64_t HOUR_MS = 3600000;
 
 static struct fake *const leader = &fakes[1];
 

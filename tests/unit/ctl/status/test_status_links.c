@@ -10,9 +10,9 @@
 #include "ctl/status/status_slow.h"
 #include "tests/run_suite.h"
 
-#define N_NODES    4u
-#define HERE       0u /* as a reporter: the command itself */
-#define SERVING_MS 60000u
+constexpr unsigned N_NODES = 4;
+constexpr unsigned HERE = 0; /* as a reporter: the command itself */
+constexpr unsigned SERVING_MS = 60000;
 
 static const struct {
     struct {

@@ -12,11 +12,11 @@
 #include "fusefs/ops/inflight.h"
 #include "tests/run_suite.h"
 
-#define TOP           100u
-#define N_DIRECTORIES 100u
-#define N_CHANGES     500u
-#define N_INODES      20u
-#define WATCHER       1234u
+constexpr unsigned TOP = 100;
+constexpr unsigned N_DIRECTORIES = 100;
+constexpr unsigned N_CHANGES = 500;
+constexpr unsigned N_INODES = 20;
+constexpr unsigned WATCHER = 1234;
 
 #define FILE_IN(directory) ((directory) + 1000)
 

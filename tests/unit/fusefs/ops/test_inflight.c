@@ -10,9 +10,9 @@
 #include "fusefs/ops/inflight.h"
 #include "tests/run_suite.h"
 
-#define NEVER_MS    1000000
-#define UNIQUES_MAX 8
-#define NO_REPLY    1
+constexpr int NEVER_MS = 1000000;
+constexpr int UNIQUES_MAX = 8;
+constexpr int NO_REPLY = 1;
 
 /* Thread ids are the states of their threads. */
 static enum caller_state state_of(uint32_t tid)

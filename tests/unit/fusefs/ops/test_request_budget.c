@@ -13,9 +13,9 @@
 #include "fusefs/ops/spill.h"
 #include "tests/run_suite.h"
 
-#define BUFFER    (1u << 20)
-#define N_FITTING 3
-#define STALL_MS  20
+constexpr unsigned BUFFER = 1u << 20;
+constexpr int N_FITTING = 3;
+constexpr int STALL_MS = 20;
 
 static struct request_budget *budget;
 static struct request_share writes[N_FITTING];

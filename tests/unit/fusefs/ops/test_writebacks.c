@@ -16,13 +16,13 @@
 #include "fusefs/ops/writebacks.h"
 #include "tests/run_suite.h"
 
-#define N_WORKERS 4
-#define N_SLOTS   2u
-#define FILE_NODE 5u
-#define LOCK_NODE 6u
+constexpr int N_WORKERS = 4;
+constexpr unsigned N_SLOTS = 2;
+constexpr unsigned FILE_NODE = 5;
+constexpr unsigned LOCK_NODE = 6;
 
 /* Long enough for a call that is not held back to be served, most times. */
-#define SETTLE_MS 30
+constexpr int SETTLE_MS = 30;
 
 struct request {
     struct fuse_in_header header;

@@ -17,11 +17,11 @@
 #define N_ITEMS(array) (sizeof(array) / sizeof((array)[0]))
 #define PICK(array)    ((array)[below(N_ITEMS(array))])
 
-#define N_SEEDS  3
-#define N_WORLDS 3000
+constexpr int N_SEEDS = 3;
+constexpr int N_WORLDS = 3000;
 
-#define ANN 1u
-#define BOB 2u
+constexpr unsigned ANN = 1;
+constexpr unsigned BOB = 2;
 
 static struct arena arena;
 static uint64_t state;

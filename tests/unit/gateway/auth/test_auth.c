@@ -22,8 +22,8 @@
     "x-amz-content-sha256: " \
     "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855\n"
 
-#define V2_TIME_S   1175024202 /* 2007-03-27T19:36:42Z */
-#define V2_EXPIRY_S 1175139620
+constexpr int V2_TIME_S = 1175024202; /* 2007-03-27T19:36:42Z */
+constexpr int V2_EXPIRY_S = 1175139620;
 
 /* clang-format off */
 static const char v4_get[] =

@@ -5,8 +5,8 @@
 #include "gateway/auth/rate_limiter.h"
 #include "gateway/protocol/date.h"
 
-#define MIB    (UINT64_C(1) << 20)
-#define NOW_NS (100 * NS_PER_S)
+constexpr uint64_t MIB = UINT64_C(1) << 20;
+constexpr int64_t NOW_NS = 100 * NS_PER_S;
 
 static struct rate_limiter *limiter;
 

@@ -13,8 +13,8 @@
 #include "gateway/bucket/key_page.h"
 #include "gateway/protocol/encoding.h"
 
-#define N_NODES_MAX 60000u
-#define ROOT        0u
+constexpr unsigned N_NODES_MAX = 60000;
+constexpr unsigned ROOT = 0;
 
 /* An inode, whose number is its index in `nodes`. */
 struct node {

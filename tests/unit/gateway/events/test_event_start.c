@@ -18,7 +18,7 @@
 
 #define WRAP(name) typeof(name) __real_##name, __wrap_##name
 
-#define SLOW_MS 500
+constexpr int SLOW_MS = 500;
 
 static struct webhook hook = { .name = (char[]){ "hook" },
                                .buckets = (char[]){ "*" } };

@@ -17,9 +17,9 @@
 
 #define COUNT(array) (sizeof(array) / sizeof *(array))
 
-#define LONG_MS     600000
-#define SHORT_MS    2500
-#define STREAM_SIZE (1u << 20)
+constexpr int LONG_MS = 600000;
+constexpr int SHORT_MS = 2500;
+constexpr unsigned STREAM_SIZE = 1u << 20;
 
 static struct arena arena;
 static struct http_server *server;

@@ -78,7 +78,7 @@ START_TEST(numbers_are_plain_digits_within_the_limit)
 END_TEST
 
 /* The example of RFC 9110. */
-#define EXAMPLE_S 784111777
+constexpr int EXAMPLE_S = 784111777;
 
 START_TEST(dates_are_formatted_to_the_second)
 {

@@ -11,9 +11,9 @@
 
 #include "client/api/fs_whole.h"
 
-#define ROOT      1u
-#define DATA_MAX  32u
-#define NAMES_MAX 4096u
+constexpr unsigned ROOT = 1;
+constexpr unsigned DATA_MAX = 32;
+constexpr unsigned NAMES_MAX = 4096;
 
 struct fs_draft {
     char data[DATA_MAX];

@@ -19,10 +19,10 @@
 
 #define COUNT(array) (sizeof(array) / sizeof *(array))
 
-#define ENABLED   GABION__S3__BUCKET__VERSIONING__ENABLED
-#define SUSPENDED GABION__S3__BUCKET__VERSIONING__SUSPENDED
+constexpr int ENABLED = GABION__S3__BUCKET__VERSIONING__ENABLED;
+constexpr int SUSPENDED = GABION__S3__BUCKET__VERSIONING__SUSPENDED;
 
-#define VERSIONS_MAX 128u
+constexpr unsigned VERSIONS_MAX = 128;
 
 static struct arena arena;
 static struct http_request http = { .arena = &arena };

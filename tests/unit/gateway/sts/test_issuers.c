@@ -12,8 +12,8 @@
 
 #include "gateway/sts/issuers.h"
 
-#define URL     "https://issuer.invalid"
-#define HOUR_MS (INT64_C(3600) * 1000)
+#define URL "https://issuer.invalid"
+constexpr int64_t HOUR_MS = INT64_C(3600) * 1000;
 
 typedef size_t write_cb(const char *data, size_t size, size_t n, void *context);
 

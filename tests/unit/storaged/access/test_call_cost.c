@@ -8,7 +8,7 @@
 #include "tests/lib/method_of.h"
 #include "tests/run_suite.h"
 
-#define MIB (UINT64_C(1) << 20)
+constexpr uint64_t MIB = UINT64_C(1) << 20;
 
 static void expect(const ProtobufCMessage *request,
                    uint64_t payload_size,

@@ -12,9 +12,9 @@
 #include "tests/lib/block_fixture.h"
 #include "tests/run_suite.h"
 
-#define LENGTH   65536u
-#define N_BLOCKS 40u
-#define MS       INT64_C(1000000)
+constexpr unsigned LENGTH = 65536;
+constexpr unsigned N_BLOCKS = 40;
+constexpr int64_t MS = 1000000;
 
 /* --------------------------------------------------------------- scheduler */
 

@@ -12,7 +12,7 @@
 #include "tests/lib/block_fixture.h"
 #include "tests/run_suite.h"
 
-#define LENGTH 20000u
+constexpr unsigned LENGTH = 20000;
 
 /* Run a shell command in the directory of the store. */
 static void shell(const char *command)
@@ -72,7 +72,7 @@ static const struct {
     { "rm index.db* && mv old/index.db* .", 2 },
     { "rm -r index.db* segments && mv old/* .", 1 },
 };
-#define N_SEGMENT_LOSSES 6
+constexpr int N_SEGMENT_LOSSES = 6;
 
 START_TEST(a_clean_restart_continues_the_instance)
 {

@@ -9,7 +9,7 @@
 #include "tests/lib/block_fixture.h"
 #include "tests/run_suite.h"
 
-#define LENGTH 20000u
+constexpr unsigned LENGTH = 20000;
 
 static uint8_t old_index[1u << 20];
 

@@ -10,8 +10,8 @@
 #include "tests/lib/block_fixture.h"
 #include "tests/run_suite.h"
 
-#define LENGTH       (256u << 10)
-#define LARGE_LENGTH 600000u
+constexpr unsigned LENGTH = 256u << 10;
+constexpr unsigned LARGE_LENGTH = 600000;
 
 /* Objects 1..`n_objects` take turns to put the stripes from..end-1. */
 static void put_together(struct block_store *store,

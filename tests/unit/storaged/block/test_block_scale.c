@@ -20,12 +20,12 @@
 #include "tests/run_suite.h"
 
 /* The index has about 1,700 pages. */
-#define N_SEGMENTS          400u
-#define ROWS_PER_SEGMENT    256u
-#define N_ROWS              ((size_t)N_SEGMENTS * ROWS_PER_SEGMENT)
-#define OBJECTS_PER_SEGMENT (ROWS_PER_SEGMENT / SYNTHETIC_STRIPES)
+constexpr unsigned N_SEGMENTS = 400;
+constexpr unsigned ROWS_PER_SEGMENT = 256;
+constexpr size_t N_ROWS = (size_t)N_SEGMENTS * ROWS_PER_SEGMENT;
+constexpr unsigned OBJECTS_PER_SEGMENT = ROWS_PER_SEGMENT / SYNTHETIC_STRIPES;
 
-#define LENGTH 20000u
+constexpr unsigned LENGTH = 20000;
 
 static atomic_uint n_index_reads;
 

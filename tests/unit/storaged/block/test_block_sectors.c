@@ -21,9 +21,9 @@
 #include "tests/lib/file_damage.h"
 #include "tests/run_suite.h"
 
-#define N_BLOCKS 40u
-#define LENGTH   10000u /* neighbours share a sector */
-#define SKIPPED  77
+constexpr unsigned N_BLOCKS = 40;
+constexpr unsigned LENGTH = 10000; /* neighbours share a sector */
+constexpr int SKIPPED = 77;
 
 static char top[32];
 

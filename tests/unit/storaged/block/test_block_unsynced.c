@@ -8,7 +8,7 @@
 #include "tests/lib/block_fixture.h"
 #include "tests/run_suite.h"
 
-#define LENGTH 65536u
+constexpr unsigned LENGTH = 65536;
 
 static struct fault_disk fault;
 static struct block_store *store;

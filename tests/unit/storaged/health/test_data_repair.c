@@ -12,7 +12,7 @@
 #include "tests/lib/node_world.h"
 #include "tests/run_suite.h"
 
-#define VICTIM 2u
+constexpr unsigned VICTIM = 2;
 
 static struct node_world world;
 

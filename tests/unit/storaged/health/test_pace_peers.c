@@ -6,7 +6,7 @@
 #include "storaged/health/pace_peers.h"
 #include "tests/run_suite.h"
 
-#define N_NODES 9u
+constexpr unsigned N_NODES = 9;
 
 /* A node's entry stands in for its peer. */
 static struct cluster_node nodes[N_NODES];

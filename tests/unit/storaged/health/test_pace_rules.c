@@ -4,9 +4,9 @@
 #include "storaged/health/pace_rules.h"
 #include "tests/run_suite.h"
 
-#define SAMPLE_MS 500
-#define NEVER_MS  600000
-#define SSD       0.02 /* its slowness */
+constexpr int SAMPLE_MS = 500;
+constexpr int NEVER_MS = 600000;
+constexpr double SSD = 0.02; /* its slowness */
 
 static const struct disk_sample hung = { SAMPLE_MS, 0, 0 };
 static const struct disk_sample sound = { 25, 24, 0 };

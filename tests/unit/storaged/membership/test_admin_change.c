@@ -19,7 +19,7 @@
 #include "tests/run_suite.h"
 
 #define N(table) ((int)(sizeof(table) / sizeof *(table)))
-#define NOW_MS   UINT64_C(1000000)
+constexpr uint64_t NOW_MS = 1000000;
 
 #define HEAD "[cluster]\nid=0123456789abcdef\nshards=1\n"
 #define FOUR_NODES                               \
@@ -376,9 +376,9 @@ START_TEST(an_impossible_target_gives_no_valid_map)
 }
 END_TEST
 
-#define RECORD GABION__IDENTITY_ACTION__IDENTITY_RECORD
-#define ADD    GABION__IDENTITY_ACTION__IDENTITY_ADD
-#define REVOKE GABION__IDENTITY_ACTION__IDENTITY_REVOKE
+constexpr int RECORD = GABION__IDENTITY_ACTION__IDENTITY_RECORD;
+constexpr int ADD = GABION__IDENTITY_ACTION__IDENTITY_ADD;
+constexpr int REVOKE = GABION__IDENTITY_ACTION__IDENTITY_REVOKE;
 
 static int change_identity(Gabion__IdentityAction action,
                            const char *name,

@@ -24,7 +24,7 @@
 #include "tests/run_suite.h"
 
 #define TIERS "copies:3,ssd then ec:4+2,hdd after 30d"
-#define ALL   PLACEMENT_PARTITIONS
+constexpr unsigned ALL = PLACEMENT_PARTITIONS;
 
 static Gabion__ClusterMap *map;
 static struct errmsg msg;

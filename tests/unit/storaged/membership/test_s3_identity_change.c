@@ -12,7 +12,7 @@
 #include "storaged/membership/client_change.h"
 #include "tests/run_suite.h"
 
-#define N_CLIENTS 60u
+constexpr unsigned N_CLIENTS = 60;
 
 /* A request for a user with two keys, of which the first is unrestricted. */
 struct change {

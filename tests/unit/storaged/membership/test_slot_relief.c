@@ -7,8 +7,8 @@
 #include "storaged/membership/slot_relief.h"
 #include "tests/run_suite.h"
 
-#define N_SHARDS 16u
-#define WIDTH    (METADATA_SLOTS / N_SHARDS)
+constexpr unsigned N_SHARDS = 16;
+constexpr unsigned WIDTH = METADATA_SLOTS / N_SHARDS;
 
 static struct slot_relief relief;
 static uint8_t shards[METADATA_SLOTS];

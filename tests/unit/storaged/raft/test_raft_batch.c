@@ -7,13 +7,13 @@
 #include "tests/lib/group_world.h"
 #include "tests/run_suite.h"
 
-#define BATCH_MS 20u
+constexpr unsigned BATCH_MS = 20;
 
 /* The followers that reply first, and the others. */
-#define FAST_1 12u
-#define FAST_2 13u
-#define SLOW_1 14u
-#define SLOW_2 15u
+constexpr unsigned FAST_1 = 12;
+constexpr unsigned FAST_2 = 13;
+constexpr unsigned SLOW_1 = 14;
+constexpr unsigned SLOW_2 = 15;
 
 struct traffic {
     size_t n_messages;

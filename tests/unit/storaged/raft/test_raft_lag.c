@@ -7,8 +7,8 @@
 #include "tests/lib/group_world.h"
 #include "tests/run_suite.h"
 
-#define FAST 12u
-#define SLOW 13u
+constexpr unsigned FAST = 12;
+constexpr unsigned SLOW = 13;
 
 /* Commit `n` entries with FAST, which takes `ms`. Returns the last index. */
 static uint64_t commit(unsigned n, uint64_t ms)

@@ -19,12 +19,12 @@
 #include "tests/lib/file_damage.h"
 #include "tests/run_suite.h"
 
-#define CLUSTER  7u
-#define N_GROUPS 2u
+constexpr unsigned CLUSTER = 7;
+constexpr unsigned N_GROUPS = 2;
 
 /* With entries of this size, a turn is a record of three blocks. */
-#define ENTRY_SIZE  5000u
-#define RECORD_SIZE ((int64_t)3 * 4096)
+constexpr unsigned ENTRY_SIZE = 5000;
+constexpr int64_t RECORD_SIZE = (int64_t)3 * 4096;
 
 static char dir[64];
 static char path[96];

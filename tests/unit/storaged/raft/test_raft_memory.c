@@ -7,8 +7,8 @@
 #include "tests/lib/raft_nodes.h"
 #include "tests/run_suite.h"
 
-#define ENTRY_SIZE ((size_t)64 << 10)
-#define N_ENTRIES  48u /* three times FAKE_MEMORY */
+constexpr size_t ENTRY_SIZE = (size_t)64 << 10;
+constexpr unsigned N_ENTRIES = 48; /* three times FAKE_MEMORY */
 
 static struct fake_world world;
 

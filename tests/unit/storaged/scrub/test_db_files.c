@@ -20,8 +20,8 @@
 #include "tests/lib/synthetic_store.h"
 #include "tests/run_suite.h"
 
-#define CLUSTER 7u
-#define WAIT_MS 120000
+constexpr unsigned CLUSTER = 7;
+constexpr int WAIT_MS = 120000;
 
 static struct superblock *superblock;
 static struct db_scrubber *scrubber;
@@ -270,7 +270,7 @@ START_TEST(damage_to_the_open_log_calls_for_a_restart)
 END_TEST
 
 /* Rows of an index that has more than DB_SCRUB_START_PAGES pages. */
-#define LARGE_ROWS 300000u
+constexpr unsigned LARGE_ROWS = 300000;
 
 static void damage_index(uint32_t page)
 {

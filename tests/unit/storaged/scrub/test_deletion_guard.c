@@ -18,9 +18,9 @@
 #include "tests/lib/block_fixture.h"
 #include "tests/run_suite.h"
 
-#define REPLICAS       3u
-#define SIZE           100u
-#define ORPHAN_AFTER_S 1u
+constexpr unsigned REPLICAS = 3;
+constexpr unsigned SIZE = 100;
+constexpr unsigned ORPHAN_AFTER_S = 1;
 
 /* How a fake replica replies about the object with serial 1. All of them call
  * other objects orphans. */
@@ -437,8 +437,9 @@ END_TEST
 /* ------------------------------------------------------- the guard by itself
  */
 
-#define NODE_BLOCKS 100000u
-#define WINDOW_MS   ((int64_t)DELETION_WINDOW_FACTOR * ORPHAN_AFTER_S * 1000)
+constexpr unsigned NODE_BLOCKS = 100000;
+constexpr int64_t WINDOW_MS =
+    (int64_t)DELETION_WINDOW_FACTOR * ORPHAN_AFTER_S * 1000;
 
 static bool never(void *)
 {

@@ -38,7 +38,7 @@ static const struct shape {
     /* as earlier releases have created it */
     { "PRAGMA auto_vacuum=NONE; VACUUM; DELETE FROM t WHERE id <= 600", 400 },
 };
-#define N_SHAPES ((int)(sizeof shapes / sizeof *shapes))
+constexpr int N_SHAPES = (int)(sizeof shapes / sizeof *shapes);
 
 static const struct free_pages_policy eager = { 0, FREE_PAGES_SMALL };
 
@@ -192,7 +192,7 @@ END_TEST
 
 /* The database's files. Each has a copy with the prefix "synced-". */
 static const char *const names[] = { "db", "db-wal", "db-seal" };
-#define N_NAMES 3u
+constexpr unsigned N_NAMES = 3;
 
 static struct {
     bool is_on; /* each sync is preceded by a simulated power failure */

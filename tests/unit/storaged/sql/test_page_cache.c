@@ -13,9 +13,9 @@
 #include "tests/lib/file_damage.h"
 #include "tests/run_suite.h"
 
-#define MIB         (UINT64_C(1) << 20)
-#define LIMIT       (2 * MIB)
-#define N_DATABASES 4
+constexpr uint64_t MIB = UINT64_C(1) << 20;
+constexpr uint64_t LIMIT = 2 * MIB;
+constexpr int N_DATABASES = 4;
 
 /* 300 rows of a page each: two thirds of the limit. */
 #define FILL                                                         \

@@ -23,7 +23,7 @@
 #include "tests/run_suite.h"
 
 /* Two tables with a row per page. Every update changes all rows of one. */
-#define ROWS INT64_C(20)
+constexpr int64_t ROWS = 20;
 #define TABLE(name)                                                       \
     "CREATE TABLE " name "(v, filling); WITH RECURSIVE n(i) AS (SELECT 1" \
     " UNION ALL SELECT i + 1 FROM n WHERE i < 20) INSERT INTO " name      \
@@ -31,7 +31,7 @@
 #define SCHEMA TABLE("cold") TABLE("hot")
 #define SUM    "SELECT (SELECT sum(v) FROM cold) + (SELECT sum(v) FROM hot)"
 
-#define COLD_PAGE 5u
+constexpr unsigned COLD_PAGE = 5;
 
 static char directory[32];
 static char path[64];

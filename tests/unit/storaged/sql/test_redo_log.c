@@ -12,8 +12,8 @@
 #include "storaged/sql/redo_log.h"
 #include "tests/run_suite.h"
 
-#define SALT      77
-#define DATA_SIZE 20000u
+constexpr int SALT = 77;
+constexpr unsigned DATA_SIZE = 20000;
 
 static char dir[32];
 static char path[64];

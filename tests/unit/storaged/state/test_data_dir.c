@@ -12,7 +12,7 @@
 #include "tests/run_suite.h"
 
 /* The node's user, which has no name. */
-#define NODE_UID 4711
+constexpr int NODE_UID = 4711;
 
 static void shell(const char *command)
 {

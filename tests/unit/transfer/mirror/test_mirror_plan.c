@@ -7,7 +7,7 @@
 
 #include "transfer/mirror/mirror_plan.h"
 
-#define ROOT 7u
+constexpr unsigned ROOT = 7;
 
 static char hold[] = "mirror-1";
 

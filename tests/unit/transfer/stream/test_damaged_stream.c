@@ -14,9 +14,9 @@
 
 /* A file has two frames. After the prefix, the header and the plan, which are
  * at these indexes of stream_memory.ends, two frames make a part. */
-#define N_FILES    3u
-#define PLAN_FRAME 2u
-#define HALF_SIZE  40u
+constexpr unsigned N_FILES = 3;
+constexpr unsigned PLAN_FRAME = 2;
+constexpr unsigned HALF_SIZE = 40;
 
 static const struct stream_key secret = { .bytes = { 1 } };
 static const struct stream_key *key;

@@ -17,8 +17,8 @@
 #include "transfer/stream/stream_token.h"
 
 /* Indexes into stream_memory.ends. */
-#define PLAN_FRAME 2
-#define DATA_FRAME 7
+constexpr int PLAN_FRAME = 2;
+constexpr int DATA_FRAME = 7;
 
 static const struct stream_key key = { .bytes = { 1 } };
 static const struct stream_key other_key = { .bytes = { 2 } };

@@ -9,9 +9,9 @@
 #include "proto/wire.h"
 #include "tests/run_suite.h"
 
-#define MS_NS       INT64_C(1000000)
-#define ENTRIES_MAX 6u
-#define HISTORY     "/t/.gabion-s3/versions/"
+constexpr int64_t MS_NS = 1000000;
+constexpr unsigned ENTRIES_MAX = 6;
+#define HISTORY "/t/.gabion-s3/versions/"
 
 struct row {
     /* + returns, d directory, o S3 object, t taken, l its database is live; a

@@ -13,9 +13,9 @@
 #include "tests/lib/block_fixture.h"
 #include "tests/run_suite.h"
 
-#define LENGTH      100000u
-#define FULL_LENGTH (256u << 10)
-#define N_STRIPES   40u
+constexpr unsigned LENGTH = 100000;
+constexpr unsigned FULL_LENGTH = 256u << 10;
+constexpr unsigned N_STRIPES = 40;
 
 static struct fault_disk disk;
 static struct block_store *store;

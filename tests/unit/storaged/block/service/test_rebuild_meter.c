@@ -4,7 +4,7 @@
 #include "storaged/block/service/rebuild_meter.h"
 #include "tests/run_suite.h"
 
-#define MIB          (UINT64_C(1) << 20)
+constexpr uint64_t MIB = UINT64_C(1) << 20;
 #define AT(ms, read) ((struct rebuild_work){ (read)*MIB, ms })
 
 START_TEST(overlaps_count_once_and_only_short_pauses_count)

@@ -17,15 +17,15 @@
 #include "tests/lib/meta_commit.h"
 #include "tests/run_suite.h"
 
-#define ROOT 1u
+constexpr unsigned ROOT = 1;
 
 /* The file has extents of LENGTH bytes, STRIDE apart. */
-#define N_EXTENTS (2 * META_CUT_ROWS_MAX + 1000)
-#define LENGTH    3u
-#define STRIDE    4u
-#define SIZE      ((uint64_t)N_EXTENTS * STRIDE)
+constexpr unsigned N_EXTENTS = 2 * META_CUT_ROWS_MAX + 1000;
+constexpr unsigned LENGTH = 3;
+constexpr unsigned STRIDE = 4;
+constexpr uint64_t SIZE = (uint64_t)N_EXTENTS * STRIDE;
 
-#define HOW_PUNCH 2u
+constexpr unsigned HOW_PUNCH = 2;
 
 static struct meta_fixture f;
 static uint64_t ino;

@@ -7,9 +7,9 @@
 #include "tests/lib/meta_fixture.h"
 #include "tests/run_suite.h"
 
-#define BEGINS GABION__DORMANCY__DORMANCY_BEGINS
-#define ENDS   GABION__DORMANCY__DORMANCY_ENDS
-#define CLOSES GABION__DORMANCY__DORMANCY_UNCHANGED
+constexpr int BEGINS = GABION__DORMANCY__DORMANCY_BEGINS;
+constexpr int ENDS = GABION__DORMANCY__DORMANCY_ENDS;
+constexpr int CLOSES = GABION__DORMANCY__DORMANCY_UNCHANGED;
 
 static struct meta_fixture f;
 static uint64_t sequences[3]; /* of the sessions, but the current one */

@@ -12,9 +12,9 @@
 #include "tests/lib/meta_commit.h"
 #include "tests/run_suite.h"
 
-#define N_OPS     400u
-#define N_EXTENTS (META_CUT_ROWS_MAX + 100)
-#define SET_SIZE  8u
+constexpr unsigned N_OPS = 400;
+constexpr unsigned N_EXTENTS = META_CUT_ROWS_MAX + 100;
+constexpr unsigned SET_SIZE = 8;
 
 struct step {
     Gabion__Op op;

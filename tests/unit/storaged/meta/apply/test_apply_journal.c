@@ -9,8 +9,8 @@
 #include "tests/lib/meta_commit.h"
 #include "tests/run_suite.h"
 
-#define WRITER  77u
-#define JOURNAL UINT64_C(0xfedcba9876543210)
+constexpr unsigned WRITER = 77;
+constexpr uint64_t JOURNAL = 0xfedcba9876543210;
 
 static struct meta_fixture f;
 static Gabion__Op header; /* of the next ops */

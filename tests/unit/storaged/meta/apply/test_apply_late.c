@@ -9,7 +9,7 @@
 #include "tests/run_suite.h"
 
 /* The mount under test. The fixture's own ops have another writer. */
-#define WRITER 77u
+constexpr unsigned WRITER = 77;
 
 static struct meta_fixture f;
 static Gabion__SeenVersions seen;

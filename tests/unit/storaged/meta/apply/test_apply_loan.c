@@ -13,8 +13,8 @@
 #include "tests/lib/whole_fixture.h"
 #include "tests/run_suite.h"
 
-#define OTHER 6u /* the shard of REMOTE_INO */
-#define SIZE  10000u
+constexpr unsigned OTHER = 6; /* the shard of REMOTE_INO */
+constexpr unsigned SIZE = 10000;
 
 static uint64_t file;
 

@@ -13,8 +13,8 @@
 #include "tests/lib/meta_commit.h"
 #include "tests/run_suite.h"
 
-#define ROOT 1u
-#define SIZE 300u
+constexpr unsigned ROOT = 1;
+constexpr unsigned SIZE = 300;
 
 static struct meta_fixture f;
 static uint64_t ino;

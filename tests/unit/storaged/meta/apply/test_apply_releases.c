@@ -29,13 +29,13 @@
 #include "storaged/meta/txn/txn_steps.h"
 #include "tests/run_suite.h"
 
-#define SHARDS      2u
-#define SHARD_SLOTS 64u
-#define ROUNDS      900u
-#define CALLS_MAX   1024u
-#define REQUEST_MAX 4u
-#define REMOVED_MAX 4u
-#define BODY(name)  GABION__OP__BODY_##name
+constexpr unsigned SHARDS = 2;
+constexpr unsigned SHARD_SLOTS = 64;
+constexpr unsigned ROUNDS = 900;
+constexpr unsigned CALLS_MAX = 1024;
+constexpr unsigned REQUEST_MAX = 4;
+constexpr unsigned REMOVED_MAX = 4;
+#define BODY(name) GABION__OP__BODY_##name
 
 /* Those of the releases by feature level, for the short and the long form.
  * scripts/release looks for the row of the level that it releases. */

@@ -10,11 +10,11 @@
 #include "tests/lib/whole_fixture.h"
 #include "tests/run_suite.h"
 
-#define NONE       GABION__RETENTION_MODE__RETENTION_NONE
-#define GOVERNANCE GABION__RETENTION_MODE__RETENTION_GOVERNANCE
-#define COMPLIANCE GABION__RETENTION_MODE__RETENTION_COMPLIANCE
-#define UNTIL_MS   5000 /* long before the time of the fixture's ops */
-#define EXCHANGE   2u
+constexpr int NONE = GABION__RETENTION_MODE__RETENTION_NONE;
+constexpr int GOVERNANCE = GABION__RETENTION_MODE__RETENTION_GOVERNANCE;
+constexpr int COMPLIANCE = GABION__RETENTION_MODE__RETENTION_COMPLIANCE;
+constexpr int UNTIL_MS = 5000; /* long before the time of the fixture's ops */
+constexpr unsigned EXCHANGE = 2;
 
 /* The file has the names "current" and "history/old". */
 static uint64_t file;

@@ -11,8 +11,8 @@
 #include "tests/lib/whole_fixture.h"
 #include "tests/run_suite.h"
 
-#define DRAFT  GABION__PUBLISH_SOURCE__PUBLISH_DRAFT
-#define LINKED GABION__PUBLISH_SOURCE__PUBLISH_LINKED
+constexpr int DRAFT = GABION__PUBLISH_SOURCE__PUBLISH_DRAFT;
+constexpr int LINKED = GABION__PUBLISH_SOURCE__PUBLISH_LINKED;
 
 static int64_t count_extras(void)
 {

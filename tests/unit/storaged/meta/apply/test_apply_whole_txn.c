@@ -10,7 +10,7 @@
 #include "tests/lib/whole_fixture.h"
 #include "tests/run_suite.h"
 
-#define OTHER_SHARD 5u
+constexpr unsigned OTHER_SHARD = 5;
 
 static uint64_t n_prepared;
 

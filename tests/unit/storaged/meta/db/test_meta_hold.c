@@ -11,8 +11,8 @@
 #include "tests/lib/whole_fixture.h"
 #include "tests/run_suite.h"
 
-#define SIZE    10000u
-#define HOLD_MS 1000
+constexpr unsigned SIZE = 10000;
+constexpr int HOLD_MS = 1000;
 
 #define HOLD(name) GABION__HOLD_ACTION__HOLD_##name
 

@@ -11,9 +11,9 @@
 #include "tests/lib/whole_fixture.h"
 #include "tests/run_suite.h"
 
-#define FILE_SIZE 6000u
-#define N_OLD     1200u /* files: three steps of the upgrade */
-#define HOW_PUNCH 2u
+constexpr unsigned FILE_SIZE = 6000;
+constexpr unsigned N_OLD = 1200; /* files: three steps of the upgrade */
+constexpr unsigned HOW_PUNCH = 2;
 
 static unsigned seed;
 

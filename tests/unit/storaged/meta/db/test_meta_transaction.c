@@ -103,7 +103,7 @@ static int (*const flushers[])(struct meta_db *db) = {
     open_reader,   take_digest,  release_pages,
 };
 
-#define N_FLUSHERS (sizeof flushers / sizeof flushers[0])
+constexpr size_t N_FLUSHERS = sizeof flushers / sizeof flushers[0];
 
 START_TEST(whatever_needs_the_commit_makes_it)
 {

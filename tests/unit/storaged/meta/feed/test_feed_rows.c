@@ -13,9 +13,9 @@
 #include "tests/lib/meta_fixture.h"
 #include "tests/run_suite.h"
 
-#define EPOCH      7u
-#define REALM      3u
-#define TABLE_SIZE 100000u
+constexpr unsigned EPOCH = 7;
+constexpr unsigned REALM = 3;
+constexpr unsigned TABLE_SIZE = 100000;
 
 static struct meta_fixture f;
 static struct cluster_map map;

@@ -4,9 +4,9 @@
 #include "storaged/meta/jobs/busy_files.h"
 #include "tests/run_suite.h"
 
-#define PERIOD_MS 1000
-#define MIB       (UINT64_C(1) << 20)
-#define NOT_DUE   UINT64_MAX
+constexpr int PERIOD_MS = 1000;
+constexpr uint64_t MIB = UINT64_C(1) << 20;
+constexpr uint64_t NOT_DUE = UINT64_MAX;
 
 static struct busy_files files;
 static struct meta_rewrite_item note = { .ino = 7 };

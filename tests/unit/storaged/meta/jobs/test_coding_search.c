@@ -10,8 +10,8 @@
 #include "tests/lib/service_fixture.h"
 #include "tests/run_suite.h"
 
-#define BATCH 16u
-#define WEAK  policy_pack(2, 0)
+constexpr unsigned BATCH = 16;
+#define WEAK policy_pack(2, 0)
 
 static struct mount mount;
 

@@ -10,7 +10,7 @@
 #include "tests/lib/status_scene.h"
 #include "tests/run_suite.h"
 
-#define LAYOUT 4711u
+constexpr unsigned LAYOUT = 4711;
 
 static struct meta_fixture f;
 static struct heal_margins *margins;

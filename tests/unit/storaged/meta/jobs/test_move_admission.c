@@ -9,10 +9,10 @@
 #include "storaged/meta/jobs/move_admission.h"
 #include "tests/run_suite.h"
 
-#define MIB      (UINT64_C(1) << 20)
-#define N_NODES  6u
-#define DISK_MIB 1000u /* so the headroom is 100 MiB */
-#define SIZE     (16 * MIB)
+constexpr uint64_t MIB = UINT64_C(1) << 20;
+constexpr unsigned N_NODES = 6;
+constexpr unsigned DISK_MIB = 1000; /* so the headroom is 100 MiB */
+constexpr uint64_t SIZE = 16 * MIB;
 
 struct coding {
     uint32_t k, m;

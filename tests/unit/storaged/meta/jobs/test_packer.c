@@ -23,10 +23,10 @@
 #include "tests/lib/service_fixture.h"
 #include "tests/run_suite.h"
 
-#define SOON_MS      60000
-#define N_FILES      24u
-#define FILE_SIZE    16000u
-#define VALID_POLICY 64u
+constexpr int SOON_MS = 60000;
+constexpr unsigned N_FILES = 24;
+constexpr unsigned FILE_SIZE = 16000;
+constexpr unsigned VALID_POLICY = 64;
 
 static struct block_fake *fake;
 static struct objio *objio;

@@ -13,10 +13,10 @@
 #include "tests/lib/node_world.h"
 #include "tests/run_suite.h"
 
-#define N_NODES   4u
-#define N_COPIES  3u
-#define N_STRIPES 70u /* more than one word of a bitmap */
-#define UNIT      4096u
+constexpr unsigned N_NODES = 4;
+constexpr unsigned N_COPIES = 3;
+constexpr unsigned N_STRIPES = 70; /* more than one word of a bitmap */
+constexpr unsigned UNIT = 4096;
 
 static struct node_world world;
 static struct cluster_map *map;

@@ -14,7 +14,7 @@
 #include "tests/lib/metadata_mounts.h"
 #include "tests/run_suite.h"
 
-#define PATIENCE_MS 60000
+constexpr int PATIENCE_MS = 60000;
 
 static struct metadata_world world;
 static unsigned deleted; /* atomic; bit i: nodes were told to delete serial i */

@@ -9,8 +9,8 @@
 #include "tests/lib/meta_fixture.h"
 #include "tests/run_suite.h"
 
-#define QUIET_MS INT64_C(1000)
-#define N_MANY   (2 * SPARSE_OBJECTS_MAX + 10)
+constexpr int64_t QUIET_MS = 1000;
+constexpr unsigned N_MANY = 2 * SPARSE_OBJECTS_MAX + 10;
 
 static struct meta_fixture f;
 static struct sparse_objects objects;

@@ -13,8 +13,10 @@
 
 #define WRAP(name) typeof(name) __real_##name, __wrap_##name
 
-#define NEVER   1000000000u
-#define N_STEPS 60u /* of the three nodes together; a move needs about 12 */
+constexpr unsigned NEVER = 1000000000;
+
+/* Of the three nodes together; a move needs about 12. */
+constexpr unsigned N_STEPS = 60;
 
 static atomic_uint excess_inodes = NEVER;
 static atomic_uint excess_requests = NEVER;

@@ -11,8 +11,8 @@
 
 #define WRAP(name) typeof(name) __real_##name, __wrap_##name
 
-#define N_NODES 3u
-#define MIB     (UINT64_C(1) << 20)
+constexpr unsigned N_NODES = 3;
+constexpr uint64_t MIB = UINT64_C(1) << 20;
 
 static struct node_world world;
 static atomic_uint metadata_mib = 60;

@@ -15,8 +15,8 @@
 #include "tests/lib/node_world.h"
 #include "tests/run_suite.h"
 
-#define N_NODES  3u
-#define N_SHARDS 2u
+constexpr unsigned N_NODES = 3;
+constexpr unsigned N_SHARDS = 2;
 
 static struct node_world world;
 

@@ -16,8 +16,8 @@
 #include "tests/lib/node_world.h"
 #include "tests/run_suite.h"
 
-#define BATCH  64u               /* removed clients that start a census */
-#define ABSENT UINT64_C(1000000) /* no inode from here on exists */
+constexpr unsigned BATCH = 64;       /* removed clients that start a census */
+constexpr uint64_t ABSENT = 1000000; /* no inode from here on exists */
 
 static struct node_world world;
 static struct cluster_map *map;

@@ -12,7 +12,7 @@
 
 #include "client/lock/file_locks.h"
 
-#define RESERVE (UINT64_C(256) << 20)
+constexpr uint64_t RESERVE = UINT64_C(256) << 20;
 
 static _Atomic uint64_t free_bytes;
 

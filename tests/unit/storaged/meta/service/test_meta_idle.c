@@ -12,7 +12,7 @@
 #include "tests/lib/node_world.h"
 #include "tests/run_suite.h"
 
-#define N_NODES 3u
+constexpr unsigned N_NODES = 3;
 
 static struct node_world world;
 static struct cluster_map *map;

@@ -15,7 +15,7 @@
 
 #include "client/bulk/light_client.h"
 
-#define N_NODES 3u
+constexpr unsigned N_NODES = 3;
 
 static struct node_world world;
 static struct cluster_map *map;

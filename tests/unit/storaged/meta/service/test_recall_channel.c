@@ -8,9 +8,9 @@
 #include "storaged/meta/shard/meta_reply.h"
 #include "tests/run_suite.h"
 
-#define N_SHARDS 3u
-#define SESSION  5u
-#define INO      77u
+constexpr unsigned N_SHARDS = 3;
+constexpr unsigned SESSION = 5;
+constexpr unsigned INO = 77;
 
 struct rpc_request {
     Gabion__RenewSharesRequest request;

@@ -5,7 +5,7 @@
 #include "storaged/meta/session/lease_queue.h"
 #include "tests/run_suite.h"
 
-#define INO 77u
+constexpr unsigned INO = 77;
 
 enum {
     A = 1,

@@ -9,9 +9,9 @@
 #include "tests/lib/whole_fixture.h"
 #include "tests/run_suite.h"
 
-#define WRITER 1u /* the fixture's session */
-#define READER 2u
-#define THIRD  3u
+constexpr unsigned WRITER = 1; /* the fixture's session */
+constexpr unsigned READER = 2;
+constexpr unsigned THIRD = 3;
 
 static struct shared_leases *leases;
 static uint64_t directory;

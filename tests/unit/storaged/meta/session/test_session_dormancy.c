@@ -7,15 +7,15 @@
 #include "storaged/meta/session/session_dormancy.h"
 #include "tests/run_suite.h"
 
-#define EXPIRY_MS INT64_C(15000)
+constexpr int64_t EXPIRY_MS = 15000;
 
-#define BEGINS GABION__DORMANCY__DORMANCY_BEGINS
-#define ENDS   GABION__DORMANCY__DORMANCY_ENDS
-#define CLOSES GABION__DORMANCY__DORMANCY_UNCHANGED
+constexpr int BEGINS = GABION__DORMANCY__DORMANCY_BEGINS;
+constexpr int ENDS = GABION__DORMANCY__DORMANCY_ENDS;
+constexpr int CLOSES = GABION__DORMANCY__DORMANCY_UNCHANGED;
 
-#define END  GABION__IF_DORMANT__IF_DORMANT_END
-#define STAY GABION__IF_DORMANT__IF_DORMANT_STAY
-#define WAKE GABION__IF_DORMANT__IF_DORMANT_WAKE
+constexpr int END = GABION__IF_DORMANT__IF_DORMANT_END;
+constexpr int STAY = GABION__IF_DORMANT__IF_DORMANT_STAY;
+constexpr int WAKE = GABION__IF_DORMANT__IF_DORMANT_WAKE;
 
 static struct sessions *sessions;
 static int64_t now_ms;

@@ -3,8 +3,8 @@
 #include "storaged/meta/session/space_grants.h"
 #include "tests/run_suite.h"
 
-#define RESERVE    ((uint64_t)64 << 20)
-#define N_SESSIONS 50u
+constexpr uint64_t RESERVE = (uint64_t)64 << 20;
+constexpr unsigned N_SESSIONS = 50;
 
 static struct space_grants *grants;
 

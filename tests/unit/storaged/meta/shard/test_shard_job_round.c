@@ -6,8 +6,8 @@
 #include "tests/lib/meta_fixture.h"
 #include "tests/run_suite.h"
 
-#define PORTION 2u
-#define N_OLD   5u /* objects of each of the sessions 1 and 2 */
+constexpr unsigned PORTION = 2;
+constexpr unsigned N_OLD = 5; /* objects of each of the sessions 1 and 2 */
 
 static struct meta_fixture f;
 static uint64_t file;

@@ -14,8 +14,8 @@
 #include "tests/lib/metadata_mounts.h"
 #include "tests/run_suite.h"
 
-#define FILES   30u
-#define WAIT_MS 60000
+constexpr unsigned FILES = 30;
+constexpr int WAIT_MS = 60000;
 
 static struct metadata_world world;
 static struct mount mount;

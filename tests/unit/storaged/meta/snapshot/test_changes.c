@@ -9,8 +9,8 @@
 #include "tests/lib/meta_fixture.h"
 #include "tests/run_suite.h"
 
-#define ROOT  1u
-#define BLOCK UINT64_C(4096)
+constexpr unsigned ROOT = 1;
+constexpr uint64_t BLOCK = 4096;
 
 static struct meta_fixture f;
 static struct slot_set slots;

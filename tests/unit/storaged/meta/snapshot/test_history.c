@@ -11,7 +11,7 @@
 #include "tests/lib/meta_commit.h"
 #include "tests/lib/view_digest.h"
 
-#define REALM 7u
+constexpr unsigned REALM = 7;
 
 static void take(uint64_t number)
 {

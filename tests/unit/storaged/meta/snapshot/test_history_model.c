@@ -14,11 +14,11 @@
 #include "tests/lib/view_digest.h"
 #include "tests/run_suite.h"
 
-#define STEPS       2500u
-#define INODES_MAX  1024u
-#define N_SNAPSHOTS 5u
-#define FILE_MAX    600u
-#define PIECES_MAX  4u
+constexpr unsigned STEPS = 2500;
+constexpr unsigned INODES_MAX = 1024;
+constexpr unsigned N_SNAPSHOTS = 5;
+constexpr unsigned FILE_MAX = 600;
+constexpr unsigned PIECES_MAX = 4;
 
 enum plant {
     PLANT_NONE,

@@ -9,8 +9,8 @@
 #include "tests/lib/meta_fixture.h"
 #include "tests/run_suite.h"
 
-#define ROOT 1u
-#define SIZE 10000
+constexpr unsigned ROOT = 1;
+constexpr int SIZE = 10000;
 
 #define OK(call) ck_assert_int_eq(call, 0)
 #define EXPECT(query, n) \

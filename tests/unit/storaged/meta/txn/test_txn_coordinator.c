@@ -11,9 +11,9 @@
 #include "storaged/meta/txn/txn_coordinator.h"
 #include "tests/run_suite.h"
 
-#define OWN_SHARD   1u
-#define OTHER_SHARD 2u
-#define N_OPS       3u
+constexpr unsigned OWN_SHARD = 1;
+constexpr unsigned OTHER_SHARD = 2;
+constexpr unsigned N_OPS = 3;
 
 static uint64_t status_tag; /* of the last status request to its own shard */
 static unsigned n_finishes;
@@ -73,7 +73,7 @@ START_TEST(a_committed_batch_is_finished_after_its_status)
 }
 END_TEST
 
-#define ROUND_TRIP_MS 1500
+constexpr int ROUND_TRIP_MS = 1500;
 
 static void ignore_call(void *, uint64_t, uint32_t, const Gabion__TxnRequest *)
 {

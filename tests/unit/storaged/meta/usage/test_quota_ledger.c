@@ -7,10 +7,10 @@
 #include "storaged/meta/usage/quota_ledger.h"
 #include "tests/run_suite.h"
 
-#define KEY       7u
-#define LIMIT     100000u
-#define WRITE     100u
-#define N_WRITERS 8u
+constexpr unsigned KEY = 7;
+constexpr unsigned LIMIT = 100000;
+constexpr unsigned WRITE = 100;
+constexpr unsigned N_WRITERS = 8;
 
 struct writer {
     uint64_t session;
