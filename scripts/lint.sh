@@ -66,8 +66,20 @@ mkdocs build --quiet --strict
 echo "lint: format"
 scripts/format.sh --check
 echo "lint: shell"
+# Most tests source lib.sh, and analysing it again for each takes three quarters of the time. So the quick
+# form checks it once, and gives them a file in its place that only has its options and variables.
+stubs=$(mktemp -d)
+trap 'rm -r "$stubs"' EXIT
+if [ -n "$since" ]; then
+    shellcheck -x -S warning tests/mount/lib.sh
+    mkdir -p "$stubs/tests/mount"
+    {
+        grep '^set ' tests/mount/lib.sh
+        grep -oP '\b[A-Za-z_]\w*(?=\+?=)|\$\{\K[A-Za-z_]\w*' tests/mount/lib.sh | sort -u | sed 's/.*/export &=/'
+    } >"$stubs/tests/mount/lib.sh"
+fi
 git ls-files -co --exclude-standard scripts tests .ci packaging/{archive,systemd} | xargs grep -lE '^#!/bin/(ba)?sh' |
-    only_new | xargs -r -P "$(nproc)" -n 16 shellcheck -x -S warning
+    only_new | sed "s|^|$top/|" | (cd "$stubs" && xargs -r -d '\n' -P "$(nproc)" -n 16 shellcheck -x -P "$top" -S warning)
 echo "lint: python"
 python_files | xargs -r flake8
 python_files | sed '/^tests\//d' | xargs -r mypy --strict --scripts-are-modules --no-error-summary --cache-dir=/dev/null
