@@ -348,7 +348,10 @@ START_TEST(a_source_of_level_2_hands_its_rows_to_a_newer_target)
     directory = meta_fixture_directory(first, META_ROOT_INO, "directory");
     ino = add_large_file("large");
     (void)meta_fixture_symlink(first, directory, "link");
-    move(0, 1);
+    begin_move(0, 1);
+    run_until(0, PHASE(DRAINING));
+    meta_fixture_reach_floor(first); /* the upgrade interrupts the move */
+    run_until(0, PHASE(IDLE));
     ck_assert_int_eq(get_attr_error(&shards[1], ino), 0);
     ck_assert_int_eq(
         meta_fixture_history(&shards[1], HISTORY_OP(BEGIN_EPOCH), 1), 0);
