@@ -4,6 +4,7 @@
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "cluster/calls/cluster_client.h"
 #include "cluster/calls/map_follow.h"
@@ -39,6 +40,9 @@ constexpr int REFUSAL_AFTER_MS = 3000;
 /* How long the watch relies on map_watch_announce() after a call: longer
  * than the time between heartbeats. */
 constexpr int ANNOUNCED_MS = 7000;
+
+/* The longest pause after a failure while a newer map is known to exist. */
+#define BEHIND_MS 100
 
 /* How often the identity is checked for a change or a due renewal. */
 constexpr int IDENTITY_MS = 1000;
@@ -81,6 +85,12 @@ static bool may_wait_long(struct map_watch *watch)
            clock_mono_ms() < watch->announced_until_ms;
 }
 
+static bool is_behind_locked(const struct map_watch *watch)
+{
+    return watch->announced > watch->newest->version &&
+           clock_mono_ms() < watch->announced_until_ms;
+}
+
 /* map_follow.should_abort */
 static bool should_abort(void *context)
 {
@@ -98,6 +108,9 @@ void map_watch_announce(struct map_watch *watch, uint64_t version)
         rpc_client_check_long_polls(watch->rpc);
     }
     watch->announced_until_ms = clock_mono_ms() + ANNOUNCED_MS;
+    if (is_behind_locked(watch)) {
+        worker_wake(&watch->worker);
+    }
 }
 
 static void keep_if_newest(struct map_watch *watch, struct cluster_map *map)
@@ -226,7 +239,9 @@ static int64_t poll_map(void *context)
                clock_mono_ms() - watch->replied_ms >= REFUSAL_AFTER_MS) {
         watch->refusal = watch->follow.refusal;
     }
-    return delay_ms;
+    return rc != 0 && rc != -EAGAIN && is_behind_locked(watch)
+               ? MIN(delay_ms, BEHIND_MS)
+               : delay_ms;
 }
 
 /* A worker_step. */
