@@ -96,7 +96,8 @@ struct file_write {
     struct file_basis basis;
     struct file_changes changes;
     bool is_encrypted; /* inline data must be encrypted */
-    bool is_open;      /* as in FileWrite */
+    bool has_default_policy;
+    bool is_open; /* as in FileWrite */
 };
 
 /* The last write to a file by any client. */

@@ -1,6 +1,6 @@
 /* Sending an uncommitted object again after its sync has failed, its code has
- * turned out too wide, its id has been refused, or its file has moved to
- * another shard.
+ * turned out too wide, the map has begun to require redundancy that it lacks,
+ * its id has been refused, or its file has moved to another shard.
  *
  * Stripes that have left the memory are durable, and are read back. The
  * copy has the same bytes at the same offsets under a new id, and goes to the
@@ -60,21 +60,23 @@ static int copy_stripes(struct log_object *object, enum log_wait wait)
 }
 
 static int try_copy(struct log_object *object,
+                    const struct log_env *env,
                     uint32_t pool,
                     enum log_wait wait)
 {
+    const struct log_env *fit = log_env_fit(env);
     int rc = 0;
 
     if (object->copy != nullptr &&
         (object->copy->needs_copy ||
+         (object->copy->env->policy.m == 0 && fit->policy.m > 0) ||
          object_id_pool(&object->copy->source.info.id) != pool)) {
         log_object_retire(object->copy);
         log_object_unref(object->copy);
         object->copy = nullptr;
     }
     if (object->copy == nullptr) {
-        rc = log_object_new_unkept(log_env_fit(object->env), pool,
-                                   &object->copy);
+        rc = log_object_new_unkept(fit, pool, &object->copy);
         if (rc == 0 && object->is_reserved) {
             log_object_use_set_aside(object->copy);
         }
@@ -91,16 +93,17 @@ static int try_copy(struct log_object *object,
 }
 
 int log_copy_get(struct log_object *object,
+                 const struct log_env *env,
                  uint32_t pool,
                  enum log_wait wait,
                  struct log_object **ret_copy)
 {
-    int rc = try_copy(object, pool, wait);
+    int rc = try_copy(object, env, pool, wait);
 
     for (unsigned n = 1; n < COPIES_MAX && rc == -EIO &&
                          object->copy != nullptr && object->copy->needs_copy;
          n++) {
-        rc = try_copy(object, pool, wait);
+        rc = try_copy(object, env, pool, wait);
     }
     if (rc == 0) {
         *ret_copy = object->copy;

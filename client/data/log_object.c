@@ -8,6 +8,7 @@
 
 #include "common/clock.h"
 #include "common/object/partial_sync.h"
+#include "common/object/write_quorum.h"
 
 #include "client/data/file_types.h"
 #include "client/data/log_env.h"
@@ -387,6 +388,7 @@ static struct object_writer *finish_locked(struct log_object *object)
 int log_object_sync(struct log_object *object, enum log_wait wait)
 {
     struct object_writer *done = nullptr;
+    bool is_outdated; /* it has needed a waiver that has ended since */
     int rc = 0;
 
     (void)pthread_mutex_lock(&object->sync_lock);
@@ -400,9 +402,15 @@ int log_object_sync(struct log_object *object, enum log_wait wait)
             done = finish_locked(object);
         }
     }
+    is_outdated = rc == 0 && object->source.info.layout == LAYOUT_UNPROTECTED &&
+                  !write_quorum_is_waived(object->env->objio);
+    if (is_outdated) {
+        object->needs_copy = true;
+    }
     (void)pthread_mutex_unlock(&object->sync_lock);
     object_writer_free(done);
-    return rc == -ERR_TOO_WIDE ? -EIO : log_env_report(object->env, rc);
+    return rc == -ERR_TOO_WIDE || is_outdated ? -EIO
+                                              : log_env_report(object->env, rc);
 }
 
 static bool may_shed(struct log_object *object)

@@ -160,7 +160,8 @@ bool log_object_was_sent(struct log_object *object);
 
 /* Make the object durable; repeating the call costs nothing. All its stripes
  * must be stored, unless it `is_too_wide`. Errors: those of
- * object_writer_sync(), with -EIO for an object that is too wide */
+ * object_writer_sync(), with -EIO for an object that is too wide, or that has
+ * needed a waiver (write_quorum.h) that has ended */
 MUST_CHECK int log_object_sync(struct log_object *object, enum log_wait wait);
 
 /* Free the memory of the stripes that were stored before `mark` was taken
@@ -171,13 +172,14 @@ MUST_CHECK int log_object_sync(struct log_object *object, enum log_wait wait);
 MUST_CHECK int log_object_shed(struct log_object *object, uint64_t mark);
 
 /* Make a durable copy of a sealed object that has no stripe in flight, in the
- * code of log_env_fit(), for the files of `pool` (common/object_id.h). The
+ * code of log_env_fit(env), for the files of `pool` (common/object_id.h). The
  * object owns the copy, and the next call continues with it, so retries take no
  * more space.
  *
  * Errors: -ENODATA  Too many blocks of the object are lost to read it.
  *         Those of objio_read(), log_object_wait() and log_object_sync(). */
 MUST_CHECK int log_copy_get(struct log_object *object,
+                            const struct log_env *env,
                             uint32_t pool,
                             enum log_wait wait,
                             struct log_object **ret_copy);

@@ -15,6 +15,8 @@
  *   The next attempt copies the objects if need be.
  * - The shard has yet to expire the objects' session, the file has moved, or
  *   the key is outdated: FLUSH_NOT_READY.
+ * - The objects lack the redundancy that a newer map requires: FLUSH_NOT_READY.
+ *   The first attempt with that map copies them.
  * - Another client has overtaken late data: FLUSH_LOST. Promised data is first
  *   saved in a new file (file_conflict.h).
  * - A replay of the mount's journal has applied late data: FLUSH_OK, once the
@@ -212,6 +214,7 @@ static void add_write(const struct flush *flush,
         .changes = file_flushing_changes(item->file),
         .is_open = item->is_open,
         .is_encrypted = policy_is_encrypted(file_policy(item->file)),
+        .has_default_policy = file_policy(item->file) == 0,
     };
     if (item->destroys) {
         commit->destroys = true;
@@ -381,7 +384,7 @@ static struct flush_result fail_commit(const struct flush *flush,
         rc == -ESTALE
             ? recover_stale(flush, item)
             : session_number(flush->store->config.session) != flush->session;
-    bool is_early = rc == -ERR_SLOT_MOVED ||
+    bool is_early = rc == -ERR_SLOT_MOVED || rc == -ERR_MUST_COPY ||
                     (rc == -EINVAL && (has_object_of_lost_session(flush) ||
                                        renew_keys(flush, item)));
 

@@ -180,11 +180,26 @@ static void wait_objects(struct flush *flush)
     }
 }
 
+/* The object's env, unless that has no redundancy and its file follows a
+ * default policy that has some by now. */
+static const struct log_env *required_env(const struct flush *flush,
+                                          const struct flush_object *object)
+{
+    const struct log_env *own = object->log->env;
+    const struct log_env *usual =
+        own->policy.m == 0 && file_policy(object->item->file) == 0
+            ? file_store_env(flush->store, file_store_resolve(flush->store, 0))
+            : NULL;
+
+    return usual != NULL && usual->policy.m > 0 ? usual : own;
+}
+
 /* Continue with a copy of the object. Errors: those of log_copy_get() */
 static int use_copy(const struct flush *flush, struct flush_object *object)
 {
-    int rc = log_copy_get(object->log, file_pool(object->item->file),
-                          flush->wait, &object->log);
+    int rc =
+        log_copy_get(object->log, required_env(flush, object),
+                     file_pool(object->item->file), flush->wait, &object->log);
 
     object->item->has_lost_blocks = rc == -ENODATA;
     return rc;
@@ -204,13 +219,15 @@ static void move_objects(struct flush *flush)
     }
 }
 
-/* Sync the object, or send it again if nodes have lost blocks of it or the
- * shard has refused it. Nodes that were unreachable may never return, so a
- * later flush sends it again too. */
+/* Sync the object, or send it again if nodes have lost blocks of it, it lacks
+ * redundancy, or the shard has refused it. Nodes that were unreachable may
+ * never return, so a later flush sends it again too. */
 static int make_durable(const struct flush *flush, struct flush_object *object)
 {
     struct log_object *log = object->log;
-    int rc = log->needs_copy ? -EIO : log_object_sync(log, flush->wait);
+    int rc = log->needs_copy || required_env(flush, object) != log->env
+                 ? -EIO
+                 : log_object_sync(log, flush->wait);
 
     return rc == -EIO ? use_copy(flush, object) : rc;
 }

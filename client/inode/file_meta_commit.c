@@ -7,6 +7,7 @@
 
 #include "cluster/meta/ino.h"
 #include "common/crypto/inline_cipher.h"
+#include "common/object/write_quorum.h"
 #include "proto/wire.h"
 
 #include "client/data/extent_map.h"
@@ -219,6 +220,20 @@ static int encrypt_write(struct space *space,
     return rc;
 }
 
+/* Mark the write's objects that have no parity because the default policy has
+ * none. */
+static void mark_unprotected(const struct file_write *write,
+                             Gabion__CommitWrites *body)
+{
+    for (size_t i = 0; write->has_default_policy && i < write->n_extents; i++) {
+        const struct extent *extent = &write->extents[i];
+
+        if (extent->data == NULL && body->object[extent->object]->m == 0) {
+            body->object[extent->object]->partial_layout = LAYOUT_UNPROTECTED;
+        }
+    }
+}
+
 int file_meta_encode_commit(const struct file_meta_rpc *meta,
                             const struct file_commit *what,
                             Gabion__CommitWrites **ret_body)
@@ -241,6 +256,7 @@ int file_meta_encode_commit(const struct file_meta_rpc *meta,
     body->file = take(&space, what->n_writes * sizeof(void *));
     for (size_t i = 0; i < what->n_writes && rc == 0; i++) {
         body->file[body->n_file++] = encode_write(&space, &what->writes[i]);
+        mark_unprotected(&what->writes[i], body);
         if (what->writes[i].is_encrypted) {
             rc = encrypt_write(&space, meta->keys, body->file[i]);
         }
@@ -328,10 +344,11 @@ static void end_ticket(const struct sending *sending,
                        const struct file_commit *what,
                        int rc)
 {
-    /* These four errors are results of the op itself. Others may only be those
+    /* These errors are results of the op itself. Others may only be those
      * of the last attempt to send it. */
     if (rc != 0 && rc != -ESTALE && rc != -EUCLEAN && rc != -ERR_SLOT_MOVED &&
-        rc != -ERR_DUPLICATE && sending->op.sequence != 0) {
+        rc != -ERR_DUPLICATE && rc != -ERR_MUST_COPY &&
+        sending->op.sequence != 0) {
         commit_ticket_set_in_doubt(sending->ticket, sending->op.sequence);
         *what->ret_ticket = sending->ticket;
     } else {

@@ -72,6 +72,7 @@ static int submit_with_content(const struct fs_draft *draft,
         .n_extents = 1,
         .end = draft->size,
         .is_encrypted = policy_is_encrypted(draft->memory.policy),
+        .has_default_policy = draft->memory.policy == 0,
     };
     const struct file_commit commit = { .objects = &draft->stored,
                                         .n_objects = is_inline ? 0 : 1,
@@ -189,6 +190,11 @@ static int publish_draft(struct fs_draft *draft,
     int rc = draft->inode != nullptr ? publish_staged(draft, publication)
                                      : publish_new(draft, publication);
 
+    /* The map is outdated. The flush of a file waits for the new one. */
+    if (rc == -ERR_MUST_COPY && draft->inode == NULL) {
+        rc = whole_draft_stage(draft);
+        rc = rc != 0 ? rc : publish_staged(draft, publication);
+    }
     draft->is_complete = true;
 
     /* The shard has freed the data, because the client was cut off. */

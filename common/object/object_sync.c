@@ -605,6 +605,7 @@ static int sync_writer(struct object_writer *writer, bool is_patient)
     end_syncs(&sync);
     if (rc == 0) {
         states |= 1u << PLACED_STORED;
+        write_quorum_note(writer, fewest_blocks(writer, 1u << PLACED_DURABLE));
     }
     __atomic_store_n(&writer->missing, blocks_in(writer, states),
                      __ATOMIC_RELAXED);

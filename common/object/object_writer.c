@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "common/object/patient_writer.h"
+#include "common/object/write_quorum.h"
 
 static bool is_policy_valid(const struct objio_policy *policy)
 {
@@ -130,6 +131,9 @@ uint32_t object_writer_missing(const struct object_writer *writer)
 
 uint64_t object_writer_layout(const struct object_writer *writer)
 {
+    if (writer->is_waived && object_writer_missing(writer) != 0) {
+        return LAYOUT_UNPROTECTED;
+    }
     return __atomic_load_n(&writer->has_misplaced, __ATOMIC_RELAXED)
                ? 0
                : writer->place.layout;

@@ -7,6 +7,11 @@ void write_quorum_waive(struct objio *objio, bool is_waived)
     objio->is_waived = is_waived;
 }
 
+bool write_quorum_is_waived(const struct objio *objio)
+{
+    return objio->is_waived;
+}
+
 uint32_t write_quorum_get(const struct object_writer *writer)
 {
     return writer->is_waived || writer->objio->is_waived

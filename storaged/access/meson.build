@@ -10,6 +10,7 @@ storaged_sources += files(
   'key_guard.c',
   'mirror_guard.c',
   'old_programs.c',
+  'parity_guard.c',
   'throttle.c',
   'visibility.c',
 )

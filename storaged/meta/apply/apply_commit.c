@@ -20,6 +20,8 @@
  * - The shard has refused an object, whose blocks may be deleted by now
  *   (apply_refuse.c), or the file is retained, sealed or protected. The op gets
  *   ESTALE.
+ * - The leader has found that an object lacks the redundancy that the map
+ *   requires (parity_guard.h). The op gets ERR_MUST_COPY.
  * - The commit is late, and another client has written the file since. The op
  *   gets EUCLEAN, or ESTALE if it is from an old mount (apply_late.c).
  * - An old mount repeats the commit in a new session, after its data was
@@ -32,6 +34,7 @@
 
 #include "common/bounds.h"
 #include "common/crypto/inline_cipher.h"
+#include "common/object/write_quorum.h"
 #include "common/op_flags.h"
 #include "storaged/meta/apply/apply_feed.h"
 #include "storaged/meta/apply/apply_file.h"
@@ -81,6 +84,18 @@ static int check_objects(struct apply *apply, const Gabion__CommitWrites *op)
         rc = meta_object_create(apply->db, info);
         if (rc != 0) {
             return rc;
+        }
+    }
+    return 0;
+}
+
+static int check_redundancy(const struct apply *apply,
+                            const Gabion__CommitWrites *op)
+{
+    for (size_t i = 0; i < op->n_object; i++) {
+        if (op->object[i]->partial_layout == LAYOUT_REFUSED &&
+            meta_db_feature_level(apply->db) >= FEATURE_LEVEL_DORMANCY) {
+            return -ERR_MUST_COPY;
         }
     }
     return 0;
@@ -498,6 +513,7 @@ int apply_commit_writes(struct apply *apply, const Gabion__CommitWrites *op)
     for (size_t i = 0; rc == 0 && i < op->n_file; i++) {
         rc = check_file(apply, op, op->file[i]);
     }
+    rc = rc != 0 ? rc : check_redundancy(apply, op);
     for (size_t i = 0; rc == 0 && i < op->n_file; i++) {
         assert(apply->result->n_attr == i); /* clients go by position */
         rc = commit_file(apply, op, op->file[i]);
@@ -514,6 +530,7 @@ int apply_check_content(struct apply *apply,
     for (size_t i = 0; rc == 0 && i < file->n_extent; i++) {
         rc = is_past(apply, content, file->extent[i]) ? -ESTALE : 0;
     }
+    rc = rc != 0 ? rc : check_redundancy(apply, content);
     /* Otherwise a transaction's Begin would store the objects as garbage. */
     assert(apply->is_trial);
     meta_object_tally_reset(&apply->db->tally);

@@ -11,6 +11,7 @@
 #include "common/rpc/rpc_caller.h"
 #include "storaged/access/key_guard.h"
 #include "storaged/access/mirror_guard.h"
+#include "storaged/access/parity_guard.h"
 #include "storaged/meta/apply/apply.h"
 #include "storaged/meta/feed/feed_service.h"
 #include "storaged/meta/jobs/retention_expiry.h"
@@ -382,6 +383,7 @@ static int guard_volumes(const struct cluster_view *view,
 
     if (map != nullptr) {
         mirror_guard_deny_leases(map, request);
+        parity_guard_mark(map, request);
         rc = mirror_guard_check(map, request);
         rc = rc != 0 ? rc : key_guard_check(map, request, msg);
         cluster_map_unref(map);

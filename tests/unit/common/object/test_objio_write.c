@@ -46,6 +46,7 @@ START_TEST(only_an_object_that_has_needed_a_waiver_keeps_it)
     write_quorum_waive(c->objio, false);
     ck_assert_int_eq(object_writer_sync(c->writer), 0);
     ck_assert_uint_eq(object_writer_missing(c->writer), 3);
+    ck_assert_uint_eq(object_writer_layout(c->writer), LAYOUT_UNPROTECTED);
     free_cluster(c);
 }
 END_TEST

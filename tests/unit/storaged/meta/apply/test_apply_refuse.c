@@ -6,6 +6,9 @@
 #include <check.h>
 #include <sqlite3.h>
 
+#include "common/feature.h"
+#include "common/object/write_quorum.h"
+#include "storaged/access/parity_guard.h"
 #include "storaged/meta/query/meta_read_verdict.h"
 #include "tests/lib/meta_fixture.h"
 #include "tests/run_suite.h"
@@ -177,6 +180,65 @@ START_TEST(object_is_settled_only_when_the_pass_is_over)
 }
 END_TEST
 
+/* A new object with `m` parity blocks, which lacks all of them, meets a leader
+ * whose map has two nodes and a default policy with `default_m`. */
+static const struct {
+    uint32_t level, m, default_m;
+    bool is_marked, is_detached;
+    int error;
+} unprotected[] = {
+    { FEATURE_LEVEL_DORMANCY, 1, 1, true, false, ERR_MUST_COPY },
+    { FEATURE_LEVEL_DORMANCY, 1, 0, true, false, ERR_MUST_COPY },
+    { FEATURE_LEVEL_DORMANCY, 0, 1, true, false, ERR_MUST_COPY },
+    { FEATURE_LEVEL_DORMANCY, 1, 1, true, true, 0 },
+    { FEATURE_LEVEL_DORMANCY, 0, 0, true, false, 0 },
+    { FEATURE_LEVEL_DORMANCY, 0, 1, false, false, 0 },
+    { FEATURE_LEVEL_NARROW, 1, 1, true, false, 0 },
+};
+
+START_TEST(object_needs_the_redundancy_of_the_leaders_map)
+{
+    struct cluster_node nodes[] = {
+        { .incarnation = 1 },
+        { .incarnation = 2, .is_dead = unprotected[_i].is_detached },
+    };
+    const struct cluster_map map = {
+        .feature_level = unprotected[_i].level,
+        .policy.m = unprotected[_i].default_m,
+        .nodes = nodes,
+        .n_nodes = 2,
+        .shards = &(struct cluster_shard){ .n_replicas = 2 },
+    };
+    uint8_t id[OBJECT_ID_SIZE];
+    Gabion__ObjectInfo object = meta_fixture_object(&f, 100, id);
+    Gabion__Extent extent = GABION__EXTENT__INIT;
+    Gabion__FileWrite write = GABION__FILE_WRITE__INIT;
+    Gabion__CommitWrites body = GABION__COMMIT_WRITES__INIT;
+    Gabion__Op op = GABION__OP__INIT;
+
+    meta_fixture_migrate(&f, map.feature_level);
+    object.k = 1;
+    object.m = object.missing = unprotected[_i].m;
+    object.layout = 0;
+    object.partial_layout = unprotected[_i].is_marked ? LAYOUT_UNPROTECTED : 0;
+    extent.length = write.end = object.size;
+    extent.object = 1;
+    write.ino = file;
+    write.extent = &(Gabion__Extent *){ &extent };
+    body.object = &(Gabion__ObjectInfo *){ &object };
+    body.file = &(Gabion__FileWrite *){ &write };
+    write.n_extent = body.n_object = body.n_file = 1;
+    op.body_case = GABION__OP__BODY_COMMIT_WRITES;
+    op.commit_writes = &body;
+    parity_guard_mark(&map, &(Gabion__SubmitRequest){
+                                .op = &(Gabion__Op *){ &op }, .n_op = 1 });
+    ck_assert_int_eq(meta_fixture_run(&f, op.body_case, &body)->error,
+                     unprotected[_i].error);
+    ck_assert_int_eq(meta_fixture_query(&f, "SELECT count(*) FROM object"),
+                     unprotected[_i].error == 0);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("apply_refuse");
@@ -190,6 +252,8 @@ int main(void)
     tcase_add_test(tcase, forgotten_object_does_not_come_back);
     tcase_add_test(tcase, what_was_forgotten_long_ago_is_refused);
     tcase_add_test(tcase, object_is_settled_only_when_the_pass_is_over);
+    tcase_add_loop_test(tcase, object_needs_the_redundancy_of_the_leaders_map,
+                        0, sizeof unprotected / sizeof *unprotected);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
