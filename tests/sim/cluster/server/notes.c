@@ -13,6 +13,7 @@ constexpr unsigned N_HURRIED = 4;
 
 constexpr int64_t PAUSE_NS = 4 * SECOND;
 constexpr int64_t RETRY_NS = 200 * MILLISECOND;
+constexpr int64_t LATE_NS = 8 * SECOND;
 constexpr int64_t MOUNT_NS = 60 * SECOND;
 constexpr int64_t WRITE_NS = 90 * SECOND;
 
@@ -21,6 +22,7 @@ static unsigned n_begun;
 static unsigned n_to_last_note; /* the index of the last note plus 1 */
 static unsigned n_hurried;
 static int last_error;
+static bool has_late_maps;
 static struct wait_queue hurried, synced;
 
 /* Returns the size. Half of the files are small enough to be metadata. */
@@ -89,9 +91,18 @@ static struct mount *start_mount(const char *name, enum mount_kind kind)
 
 void notes_start(const char *seeds)
 {
+    has_late_maps = choose_flag("server.late_maps", 20);
     mounts_set_seeds(seeds);
     (void)thread_start(nullptr, "writer", keep_writing,
                        start_mount("mount1", MOUNT_BY_SEED));
+}
+
+void notes_delay_map(void)
+{
+    if (has_late_maps && strcmp(process_self()->name, "mount1") == 0) {
+        report_count("fault.server_late_map");
+        thread_sleep(LATE_NS);
+    }
 }
 
 void notes_hurry(void)
@@ -132,6 +143,16 @@ static void await_new_note(const char *occasion)
             sim_fail("server accepts no file", "%s: the last result is %d",
                      occasion, last_error);
         }
+    }
+}
+
+void notes_await_if_late(void)
+{
+    static char bytes[FILE_SIZE_MAX];
+
+    for (size_t size = 0; has_late_maps && size < FILE_SIZE_MAX / 4;) {
+        await_new_note("with late maps");
+        size = make_content(n_to_last_note - 1, bytes);
     }
 }
 

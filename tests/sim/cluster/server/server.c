@@ -262,6 +262,7 @@ static bool lose(const struct drive *drive, enum margin margin, struct rng *rng)
 
     notes_hurry();
     thread_sleep(rng_scale(rng, MILLISECOND, 50 * MILLISECOND));
+    notes_await_if_late();
     if (rng_one_in(rng, 3)) {
         crashes_arm(rng);
     }
