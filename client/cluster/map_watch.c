@@ -42,7 +42,7 @@ constexpr int REFUSAL_AFTER_MS = 3000;
 constexpr int ANNOUNCED_MS = 7000;
 
 /* The longest pause after a failure while a newer map is known to exist. */
-#define BEHIND_MS 100
+constexpr int BEHIND_MS = 100;
 
 /* How often the identity is checked for a change or a due renewal. */
 constexpr int IDENTITY_MS = 1000;

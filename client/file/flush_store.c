@@ -189,9 +189,9 @@ static const struct log_env *required_env(const struct flush *flush,
     const struct log_env *usual =
         own->policy.m == 0 && file_policy(object->item->file) == 0
             ? file_store_env(flush->store, file_store_resolve(flush->store, 0))
-            : NULL;
+            : nullptr;
 
-    return usual != NULL && usual->policy.m > 0 ? usual : own;
+    return usual != nullptr && usual->policy.m > 0 ? usual : own;
 }
 
 /* Continue with a copy of the object. Errors: those of log_copy_get() */

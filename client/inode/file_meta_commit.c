@@ -228,7 +228,7 @@ static void mark_unprotected(const struct file_write *write,
     for (size_t i = 0; write->has_default_policy && i < write->n_extents; i++) {
         const struct extent *extent = &write->extents[i];
 
-        if (extent->data == NULL && body->object[extent->object]->m == 0) {
+        if (extent->data == nullptr && body->object[extent->object]->m == 0) {
             body->object[extent->object]->partial_layout = LAYOUT_UNPROTECTED;
         }
     }

@@ -191,7 +191,7 @@ static int publish_draft(struct fs_draft *draft,
                                      : publish_new(draft, publication);
 
     /* The map is outdated. The flush of a file waits for the new one. */
-    if (rc == -ERR_MUST_COPY && draft->inode == NULL) {
+    if (rc == -ERR_MUST_COPY && draft->inode == nullptr) {
         rc = whole_draft_stage(draft);
         rc = rc != 0 ? rc : publish_staged(draft, publication);
     }

@@ -7,8 +7,8 @@
  * a client states that the object has no redundancy because its map requires
  * none. The leader changes that to the second if its own map requires some
  * (storaged/access/parity_guard.h). */
-#define LAYOUT_UNPROTECTED UINT64_MAX
-#define LAYOUT_REFUSED     (UINT64_MAX - 1)
+constexpr uint64_t LAYOUT_UNPROTECTED = UINT64_MAX;
+constexpr uint64_t LAYOUT_REFUSED = UINT64_MAX - 1;
 
 /* While `is_waived`, k blocks are enough instead of a policy's min_write. This
  * also applies to the writes that are already waiting. */

@@ -6,7 +6,7 @@
 static void mark(const struct cluster_map *map,
                  const Gabion__CommitWrites *commit)
 {
-    for (size_t i = 0; commit != NULL && i < commit->n_object; i++) {
+    for (size_t i = 0; commit != nullptr && i < commit->n_object; i++) {
         Gabion__ObjectInfo *object = commit->object[i];
 
         if (object->partial_layout == LAYOUT_UNPROTECTED &&
