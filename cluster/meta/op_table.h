@@ -228,7 +228,7 @@ ROW(SETTLE_OBJECTS, settle_objects, apply_settle_objects, TRAITS(OP_BY_LEADER), 
 ROW(SET_LAYOUT, set_layout, apply_set_layout, TRAITS(OP_BY_LEADER), LEVEL(0), \
     VALIDATE(validate_set_layout(body, msg)), SPACE(0), AFTER(nullptr)) \
 ROW(CLAIM_OBJECT, claim_object, apply_claim_object, TRAITS(OP_BY_LEADER), \
-    LEVEL(body->skipped != 0 ? FEATURE_LEVEL_CLASSES : 0), \
+    LEVEL(body->session != 0 ? FEATURE_LEVEL_DORMANCY : body->skipped != 0 ? FEATURE_LEVEL_CLASSES : 0), \
     VALIDATE(validate_claim(body, msg)), SPACE(0), AFTER(nullptr)) \
 ROW(MOVE_EXTENTS, move_extents, apply_move_extents, TRAITS(OP_BY_LEADER | OP_FREES), \
     LEVEL(level_of_move(body)), VALIDATE(validate_move(body, msg)), SPACE(0), AFTER(nullptr)) \

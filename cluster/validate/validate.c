@@ -8,7 +8,6 @@
 
 #include "cluster/meta/byte_set.h"
 #include "cluster/meta/feed_record.h"
-#include "cluster/meta/object_claim.h"
 #include "cluster/meta/op_table.h"
 #include "cluster/validate/validate_internal.h"
 #include "common/bounds.h"
@@ -596,7 +595,7 @@ int validate_lock(const Gabion__LockFile *lock, struct errmsg *msg)
 static int validate_claim(const Gabion__ClaimObject *op, struct errmsg *msg)
 {
     return REQUIRE(op->number > 0 && op->number >> OBJECT_SHARD_SHIFT == 0 &&
-                       op->skipped <= OBJECT_CLAIM_SKIPPED_MAX,
+                       op->skipped < OBJECT_CLASSES && op->session <= INT64_MAX,
                    msg, "object number %" PRIu64 " is out of range",
                    op->number);
 }

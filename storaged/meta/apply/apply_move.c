@@ -23,7 +23,6 @@
  * late or conditional write that depends on the version must not fail. */
 #include <errno.h>
 
-#include "cluster/meta/object_claim.h"
 #include "cluster/validate/validate.h"
 #include "common/feature.h"
 #include "storaged/meta/apply/apply_internal.h"
@@ -49,13 +48,13 @@ static bool has_claims(const struct meta_db *db)
 int apply_claim_object(struct apply *apply, const Gabion__ClaimObject *op)
 {
     struct meta_db *db = apply->db;
-    uint64_t session = object_claim_session(op);
+    uint64_t session = op->session;
     uint64_t serial = object_serial(db->id.shard, op->number);
 
     if (session != 0 && !has_claims(db)) {
         return -EINVAL;
     }
-    if (op->number != db->counters.next_object + op->skipped % OBJECT_CLASSES) {
+    if (op->number != db->counters.next_object + op->skipped) {
         return -ESTALE;
     }
     db->counters.next_object = op->number + 1;

@@ -8,7 +8,6 @@
 #include <sys/param.h>
 
 #include "cluster/meta/ino.h"
-#include "cluster/meta/object_claim.h"
 #include "common/feature.h"
 #include "common/log.h"
 #include "common/object/stripe.h"
@@ -76,7 +75,7 @@ static int claim_object(const struct extent_mover *mover,
         rc = move_admission_begin(admission);
     }
     if (shard_feature_level(mover->shard) >= FEATURE_LEVEL_DORMANCY) {
-        object_claim_set_session(&claim, admission->id.session);
+        claim.session = admission->id.session;
     }
     return rc != 0 ? rc
                    : shard_run_op(mover->shard, GABION__OP__BODY_CLAIM_OBJECT,

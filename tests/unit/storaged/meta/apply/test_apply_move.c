@@ -8,7 +8,6 @@
 #include <check.h>
 
 #include "cluster/meta/ino.h"
-#include "cluster/meta/object_claim.h"
 #include "common/feature.h"
 #include "common/object/policy.h"
 #include "storaged/meta/jobs/rewrite_plan.h"
@@ -291,7 +290,7 @@ static int claim_id(const struct object_id *id)
     Gabion__ClaimObject body = GABION__CLAIM_OBJECT__INIT;
 
     body.number = id->serial;
-    object_claim_set_session(&body, id->session);
+    body.session = id->session;
     return run_own(GABION__OP__BODY_CLAIM_OBJECT, &body);
 }
 
