@@ -70,13 +70,13 @@ static int confirm_loss(const struct tree_call *call,
                        msg);
 }
 
-static const Gabion__SnapshotSchedule *find_schedule(
-    const Gabion__ListSnapshotsReply *schedules,
+const Gabion__SnapshotSchedule *snapshot_find_schedule(
+    const Gabion__ListSnapshotsReply *list,
     uint64_t directory)
 {
-    for (size_t i = 0; i < schedules->n_schedule; i++) {
-        if (schedules->schedule[i]->directory == directory) {
-            return schedules->schedule[i];
+    for (size_t i = 0; i < list->n_schedule; i++) {
+        if (list->schedule[i]->directory == directory) {
+            return list->schedule[i];
         }
     }
     return nullptr;
@@ -98,7 +98,7 @@ static void warn_of_limit(const Gabion__ListSnapshotsReply *list,
 
         n += !list->snapshot[i]->is_scheduled ||
              (owner != schedule->directory &&
-              find_schedule(schedules, owner) == nullptr);
+              snapshot_find_schedule(schedules, owner) == nullptr);
     }
     if (n > SNAPSHOTS_MAX) {
         (void)fprintf(stderr,
@@ -123,9 +123,9 @@ int snapshot_confirm_schedule(const struct tree_call *call,
     }
     if (rc == 0) {
         warn_of_limit(list, schedules, schedule);
-        rc = confirm_loss(call, list,
-                          find_schedule(schedules, schedule->directory),
-                          schedule, msg);
+        rc = confirm_loss(
+            call, list, snapshot_find_schedule(schedules, schedule->directory),
+            schedule, msg);
     }
     snapshot_list_free(list);
     snapshot_list_free(schedules);

@@ -3,6 +3,8 @@
 #include <fnmatch.h>
 #include <string.h>
 
+#include "common/text/path.h"
+
 #define SIX(class) class class class class class class
 #define TEMPLATE   SIX("[0-9A-Za-z]") /* of mkstemp(3) */
 
@@ -23,8 +25,7 @@ static bool matches(const char *pattern, const char *name)
 
 enum scratch_kind scratch_name_kind(const char *path)
 {
-    const char *slash = strrchr(path, '/');
-    const char *name = slash != nullptr ? slash + 1 : path;
+    const char *name = path_last_name(path);
     bool is_likely = strstr(path, DELAYED) != nullptr;
 
     for (size_t i = 0; !is_likely && i < sizeof patterns / sizeof *patterns;

@@ -4,10 +4,10 @@
 #include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/stat.h>
 
 #include "cluster/meta/temporary_name.h"
+#include "common/text/path.h"
 
 #include "client/feed/feed_impl.h"
 
@@ -29,10 +29,8 @@ static int visit(struct feed_visitor *visitor, const struct feed_event *event)
 static struct feed_name name_of(const Gabion__FeedRecord *record,
                                 const char *path)
 {
-    const char *slash = strrchr(path, '/');
-
     return (struct feed_name){ .parent = path[0] != '\0' ? record->parent : 0,
-                               .name = slash != nullptr ? slash + 1 : path,
+                               .name = path_last_name(path),
                                .path = path };
 }
 

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "common/crypto/digest.h"
+#include "common/encoding.h"
 #include "common/text/path.h"
 #include "common/text/utf8.h"
 
@@ -53,9 +54,7 @@ int id_from_name(struct call *call, const char *name, char **ret_id)
     }
     id = arena_alloc(&call->arena, 2 * HASH_SIZE + 2);
     id[0] = '_';
-    for (size_t i = 0; i < HASH_SIZE; i++) {
-        (void)snprintf(id + 1 + 2 * i, 3, "%02x", digest[i]);
-    }
+    encoding_to_hex(digest, HASH_SIZE, id + 1);
     *ret_id = id;
     return 0;
 }

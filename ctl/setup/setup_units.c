@@ -2,13 +2,12 @@
 
 #include <assert.h>
 #include <errno.h>
-#include <fcntl.h>
 #include <mntent.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/fd_io.h"
+#include "cli/node_files.h"
 #include "common/memory/arena.h"
 #include "common/text/unit_name.h"
 #include "common/text/utf8.h"
@@ -166,18 +165,6 @@ static const char *describe_mount(const struct setup_entry *entry,
                         entry->form == SETUP_MOUNT ? UNIT_INSTALL : "");
 }
 
-static int write_unit(const struct unit *unit,
-                      const char *text,
-                      struct errmsg *msg)
-{
-    int rc = fd_replace_file(AT_FDCWD, unit->path, text, strlen(text));
-
-    if (rc != 0) {
-        errmsg_set(msg, "cannot write %s: %s", unit->path, err_text(rc));
-    }
-    return rc;
-}
-
 /* `unit` may be NULL. */
 static int systemctl(const char *verb,
                      const struct unit *unit,
@@ -222,14 +209,14 @@ static int install_units(const struct setup_entry *entry,
 
     rc = rc != 0 ? rc : find_unit(entry->where, "automount", &automount);
     assert(rc == 0); /* see setup_units_check_free() */
-    rc = write_unit(&mount, describe_mount(entry, &arena), msg);
+    rc = node_files_put(mount.path, describe_mount(entry, &arena), msg);
     if (rc == 0 && is_automatic) {
-        rc = write_unit(&automount,
-                        arena_printf(&arena,
-                                     UNIT_HEAD
-                                     "\n[Automount]\nWhere=%s\n" UNIT_INSTALL,
-                                     escape(entry->where, &arena)),
-                        msg);
+        rc = node_files_put(
+            automount.path,
+            arena_printf(&arena,
+                         UNIT_HEAD "\n[Automount]\nWhere=%s\n" UNIT_INSTALL,
+                         escape(entry->where, &arena)),
+            msg);
     }
     rc = rc != 0 ? rc : activate(enabled, msg);
     arena_close(&arena);

@@ -428,8 +428,7 @@ static int apply_option(struct options *options,
     return -EINVAL;
 }
 
-/* End of the option at `text`: a comma outside of double quotes, or the end. */
-static size_t option_length(const char *text)
+size_t option_list_first_length(const char *text)
 {
     bool quoted = false;
     size_t n = 0;
@@ -448,7 +447,7 @@ int option_list_apply(struct options *options,
                       struct errmsg *msg)
 {
     while (*list != '\0') {
-        size_t n = option_length(list);
+        size_t n = option_list_first_length(list);
         char *text = strndup(list, n);
         int rc =
             text != nullptr ? apply_option(options, text, only, msg) : -ENOMEM;
@@ -482,7 +481,7 @@ int option_list_visit(const char *list,
         free(name);
         result = setting != nullptr ? visit(context, setting, msg) : 0;
         rc = result != 0 ? result : rc;
-        list += option_length(list);
+        list += option_list_first_length(list);
         list += *list == ',' ? 1 : 0;
     }
     return rc;

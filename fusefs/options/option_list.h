@@ -46,3 +46,7 @@ MUST_CHECK int option_list_append(char **list, const char *text);
 /* As setting_find(), in both tables. */
 const struct setting *option_list_find(const char *name,
                                        struct suggestion *near);
+
+/* The length of the first option. A comma between double quotes, as in a label
+ * of SELinux, does not end it. */
+size_t option_list_first_length(const char *text);

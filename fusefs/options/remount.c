@@ -16,6 +16,7 @@
 
 #include "common/config/mountpoint_line.h"
 #include "common/config/setting.h"
+#include "common/text/match.h"
 #include "fusefs/ops/upgrade_request.h"
 #include "fusefs/options/changes.h"
 #include "fusefs/options/option_list.h"
@@ -41,16 +42,11 @@ struct comparison {
  */
 static bool needs_no_client(const char *name)
 {
-    static const char *const names[] = {
-        "ro", "relatime", "remount", "nonempty", "nosymfollow", "symfollow"
-    };
+    static const char *const names[] = { "ro",       "relatime",    "remount",
+                                         "nonempty", "nosymfollow", "symfollow",
+                                         nullptr };
 
-    for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
-        if (strcmp(name, names[i]) == 0) {
-            return true;
-        }
-    }
-    return false;
+    return text_is_among(name, names);
 }
 
 static bool can_apply(const struct comparison *comparison, const char *name)

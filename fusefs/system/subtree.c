@@ -20,6 +20,7 @@
 #endif
 
 #include "fusefs/ops/companion.h"
+#include "fusefs/options/option_list.h"
 #include "fusefs/system/fuseblk.h"
 #include "fusefs/system/mountpoint.h"
 
@@ -33,21 +34,9 @@ static int checked(long result)
     return result >= 0 ? (int)result : -errno;
 }
 
-/* The length of the first flag. A label has its commas between quotes. */
-static size_t flag_length(const char *flags)
-{
-    bool is_quoted = false;
-    size_t n = 0;
-
-    for (; flags[n] != '\0' && (is_quoted || flags[n] != ','); n++) {
-        is_quoted ^= flags[n] == '"';
-    }
-    return n;
-}
-
 static const char *next_flag(const char *flags)
 {
-    flags += flag_length(flags);
+    flags += option_list_first_length(flags);
     return flags + (*flags == ',');
 }
 
@@ -83,7 +72,7 @@ static void add_labels(struct option_pairs *pairs, char *flags)
         char *value = flags;
         const char *key;
 
-        flags += flag_length(flags);
+        flags += option_list_first_length(flags);
         if (*flags == ',') {
             *flags++ = '\0';
         }
@@ -323,8 +312,9 @@ static uint64_t parse_attributes(const char *flags)
         const char *name = is_negated ? flags + 2 : flags;
 
         for (size_t i = 0; i < sizeof known / sizeof *known; i++) {
-            if (flag_length(name) == strlen(known[i].name) &&
-                strncmp(name, known[i].name, flag_length(name)) == 0) {
+            if (option_list_first_length(name) == strlen(known[i].name) &&
+                strncmp(name, known[i].name, option_list_first_length(name)) ==
+                    0) {
                 attributes = is_negated ? attributes | known[i].bit
                                         : attributes & ~known[i].bit;
             }

@@ -18,6 +18,7 @@
 
 #include "common/array.h"
 #include "common/clock.h"
+#include "common/thread/lock_guard.h"
 
 #include "gateway/events/progress.h"
 
@@ -209,12 +210,8 @@ static bool is_empty_locked(const struct queue *queue)
 
 bool queue_is_empty(struct queue *queue)
 {
-    bool is_empty;
-
-    (void)pthread_mutex_lock(&queue->lock);
-    is_empty = is_empty_locked(queue);
-    (void)pthread_mutex_unlock(&queue->lock);
-    return is_empty;
+    LOCK_GUARD(&queue->lock);
+    return is_empty_locked(queue);
 }
 
 /* If the sender is in the tail, wait for it briefly, and cut off the messages

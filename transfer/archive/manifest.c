@@ -14,6 +14,7 @@
 #include "common/crypto/digest.h"
 #include "common/encoding.h"
 #include "common/sorted.h"
+#include "common/text/path.h"
 
 constexpr unsigned VERSION = 2;
 #define MAGIC "gabion-backup"
@@ -77,7 +78,7 @@ bool manifest_has_part(const struct manifest *manifest, const char *name)
 
     return manifest_parse_name(name, &part) != nullptr &&
            part.number < manifest_n_parts(manifest) &&
-           strcmp(name, store_last_component(
+           strcmp(name, path_last_name(
                             manifest_part_name(manifest, part.number).text)) ==
                0;
 }

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "common/random.h"
+#include "common/text/path.h"
 
 #include "client/api/fs_whole.h"
 #include "transfer/diff/diff.h"
@@ -63,7 +64,7 @@ static int publish(const struct extraction *extraction,
     bool is_file = extraction->is_file;
     int rc = fs_rename(&caller, is_file ? config->root : path->directory,
                        is_file ? MERGED_FILE_NAME : name, path->directory,
-                       store_last_component(path->path), RENAME_NOREPLACE);
+                       path_last_name(path->path), RENAME_NOREPLACE);
 
     return rc == 0 && is_file ? fs_rmdir(config->client, path->directory, name)
                               : rc;

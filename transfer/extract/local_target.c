@@ -20,6 +20,7 @@
 #include "common/local_tree.h"
 #include "common/memory/arena.h"
 #include "common/object/policy.h"
+#include "common/text/path.h"
 
 #include "client/annotation/portable.h"
 #include "transfer/apply/properties.h"
@@ -152,7 +153,7 @@ static int prepare_root(struct local_target *local)
     if (local->tree.root < 0) {
         (void)snprintf(local->temporary, sizeof local->temporary,
                        "%.*s" EXTRACT_TEMPORARY "XXXXXX",
-                       (int)(store_last_component(local->path) - local->path),
+                       (int)(path_last_name(local->path) - local->path),
                        local->path);
         if (mkdtemp(local->temporary) == nullptr) {
             return -errno;

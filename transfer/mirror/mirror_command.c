@@ -125,7 +125,7 @@ static int follow_retention(const struct mirror_work *work,
     int rc = snapshot_client_list(&work->source.cluster, true, &list,
                                   work->run->msg);
     const Gabion__SnapshotSchedule *original =
-        rc == 0 ? mirror_schedules_find(list, work->source.root) : nullptr;
+        rc == 0 ? snapshot_find_schedule(list, work->source.root) : nullptr;
 
     if (original != nullptr && !mirror_schedules_extend(schedule, original)) {
         (void)fprintf(stderr,

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <sys/param.h>
 
+#include "cli/admin/snapshot_consent.h"
 #include "cli/admin/tree_path.h"
 #include "cluster/snapshot/snapshot_rules.h"
 #include "common/text/path.h"
@@ -43,18 +44,6 @@ bool mirror_schedules_merge(Gabion__SnapshotSchedule *schedule,
     return combine(schedule, result, other);
 }
 
-const Gabion__SnapshotSchedule *mirror_schedules_find(
-    const Gabion__ListSnapshotsReply *list,
-    uint64_t directory)
-{
-    for (size_t i = 0; i < list->n_schedule; i++) {
-        if (list->schedule[i]->directory == directory) {
-            return list->schedule[i];
-        }
-    }
-    return nullptr;
-}
-
 /* `present` has the target's schedules. */
 static int copy_to(const struct site *target,
                    const Gabion__ListSnapshotsReply *present,
@@ -72,7 +61,7 @@ static int copy_to(const struct site *target,
         return rc;
     }
     gabion__snapshot_schedule__init(&schedule);
-    old = mirror_schedules_find(present, directory.ino);
+    old = snapshot_find_schedule(present, directory.ino);
     if (old != nullptr) {
         schedule = *old;
     }

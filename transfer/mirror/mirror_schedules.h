@@ -20,9 +20,3 @@ MUST_CHECK int mirror_schedules_copy(const struct site *source,
                                      const struct site *target,
                                      const char *path,
                                      struct errmsg *msg);
-
-/* The directory's row in a list of schedules, which may be a mirror's, or NULL.
- */
-const Gabion__SnapshotSchedule *mirror_schedules_find(
-    const Gabion__ListSnapshotsReply *list,
-    uint64_t directory);

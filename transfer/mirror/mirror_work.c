@@ -4,10 +4,9 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "cli/admin/snapshot_consent.h"
 #include "cluster/snapshot/snapshot_rules.h"
 #include "common/text/path.h"
-
-#include "transfer/mirror/mirror_schedules.h"
 
 /* A mirror whose directory has been removed is found by its last path. */
 static void find_existing(struct mirror_work *work)
@@ -81,7 +80,7 @@ int mirror_work_run(const struct command_run *run,
 const Gabion__SnapshotSchedule *mirror_work_schedule(
     const struct mirror_work *work)
 {
-    return mirror_schedules_find(work->schedules, work->directory.ino);
+    return snapshot_find_schedule(work->schedules, work->directory.ino);
 }
 
 bool mirror_work_has_retention(const Gabion__SnapshotSchedule *schedule)

@@ -13,6 +13,7 @@
 #include "common/array.h"
 #include "common/container.h"
 #include "common/fd_io.h"
+#include "common/text/path.h"
 
 #include "transfer/store/store_impl.h"
 
@@ -106,11 +107,11 @@ static int put_file(struct store *store,
         return describe(store, "write", name, dir, msg);
     }
     (void)snprintf(temporary, sizeof temporary, "%s" TEMPORARY,
-                   store_last_component(name));
+                   path_last_name(name));
     (void)unlinkat(dir, temporary, 0);
     rc = write_new(dir, temporary, data, size);
     if (rc == 0) {
-        rc = renameat(dir, temporary, dir, store_last_component(name)) == 0
+        rc = renameat(dir, temporary, dir, path_last_name(name)) == 0
                  ? sync_folder(dir)
                  : -errno;
     }
@@ -165,7 +166,7 @@ static int read_file(struct store *store,
     if (dir < 0) {
         return describe(store, "read", name, dir, msg);
     }
-    fd = openat(dir, store_last_component(name),
+    fd = openat(dir, path_last_name(name),
                 O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
     rc = fd >= 0 ? read_bytes(fd, range, is_whole, buffer) : -errno;
     if (fd >= 0) {
@@ -279,7 +280,7 @@ static int remove_file(struct store *store,
     int rc = dir;
 
     if (dir >= 0) {
-        rc = remove_entry(dir, store_last_component(name));
+        rc = remove_entry(dir, path_last_name(name));
         if (rc == 0 && strchr(name, '/') == nullptr) {
             rc = sync_folder(dir);
         }

@@ -26,13 +26,6 @@ int store_buffer_add(struct store_buffer *buffer, const void *data, size_t size)
     return rc;
 }
 
-const char *store_last_component(const char *name)
-{
-    const char *slash = strrchr(name, '/');
-
-    return slash != nullptr ? slash + 1 : name;
-}
-
 static bool is_bucket(const char *location)
 {
     return strncasecmp(location, STORE_S3_SCHEME, strlen(STORE_S3_SCHEME)) == 0;

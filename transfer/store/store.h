@@ -26,9 +26,6 @@ MUST_CHECK int store_buffer_add(struct store_buffer *buffer,
                                 const void *data,
                                 size_t size);
 
-/* What follows the last slash of a name or path, or all of it. */
-const char *store_last_component(const char *name);
-
 /* Receives the last component of a name. An error ends the listing. */
 typedef int store_entry_cb(void *context, const char *name, uint64_t size);
 

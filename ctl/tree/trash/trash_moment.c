@@ -8,6 +8,7 @@
 #include "cluster/meta/trash_series.h"
 #include "common/database_name.h"
 #include "common/sorted.h"
+#include "common/text/path.h"
 
 constexpr uint64_t SECOND_NS = 1000000000;
 
@@ -55,16 +56,9 @@ static bool ends_with(const char *path, const char *suffix)
            strcmp(path + length - strlen(suffix), suffix) == 0;
 }
 
-static const char *last_name(const char *path)
-{
-    const char *slash = strrchr(path, '/');
-
-    return slash != nullptr ? slash + 1 : path;
-}
-
 const char *trash_database_path(struct arena *arena, const char *path)
 {
-    const char *name = last_name(path);
+    const char *name = path_last_name(path);
     const struct database_name file = database_name_parse(name);
 
     if (!database_name_is_sqlite(file.role)) {
@@ -361,7 +355,7 @@ static bool is_journal_of(const struct trash_candidate *journal,
     if (!is_within(written_ns, entry->removed_ns, IN_USE_NS)) {
         return is_within(entry->removed_ns, period.first_ns, PAUSE_NS);
     }
-    return database_name_parse(last_name(journal->path)).role !=
+    return database_name_parse(path_last_name(journal->path)).role !=
                DATABASE_SQLITE_JOURNAL &&
            entry->removed_ns >= MAX(period.first_ns, database->attr->mtime_ns);
 }
