@@ -1,10 +1,12 @@
 #include "cluster/health/space_accounts.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <sys/param.h>
 
 #include "cluster/calls/routes.h"
+#include "cluster/validate/validate.h"
 #include "common/array.h"
 #include "common/clock.h"
 #include "common/feature.h"
@@ -71,64 +73,74 @@ static int take_page(struct survey *survey,
     return 0;
 }
 
-/* Read the first page, and further ones until the deadline. */
-static int survey_shard(struct leader_call *call,
-                        size_t n_replicas,
-                        int64_t deadline_ms,
-                        struct survey *survey,
-                        struct space_accounts *accounts)
+/* Read the shard's page after `*cursor`, and advance that. It is zero before
+ * the first page, and after the last one or an error. */
+static int survey_page(struct rpc_client *rpc,
+                       const struct cluster_status *status,
+                       uint32_t shard,
+                       struct object_id *cursor,
+                       struct survey *survey,
+                       struct space_accounts *accounts)
 {
-    const struct objio_policy *usual = &call->map->policy;
-    struct object_id after = { 0, 0 };
+    const struct replica_status *leader = status->shards[shard].leader;
+    const struct objio_policy *usual = &status->map->policy;
+    const struct object_id after = *cursor;
+    Gabion__ReadAccountsReply *reply;
     int rc;
 
-    do {
-        Gabion__ReadAccountsReply *reply;
-
-        rc = CALL_READ_ACCOUNTS(
-            to_leader(call), &reply, .after_session = after.session,
-            .after_serial = after.serial, .k = usual->k, .m = usual->m);
-        if (rc != 0) {
-            break;
-        }
-        rc = take_page(survey, n_replicas, reply);
-        after = (struct object_id){ reply->after_session, reply->after_serial };
-        accounts->preallocated += reply->reserved;
-        accounts->has_trash |= reply->has_trash;
-        gabion__read_accounts_reply__free_unpacked(reply, nullptr);
-    } while (rc == 0 && after.session != 0 && clock_mono_ms() < deadline_ms);
-    survey->is_partial |= after.session != 0;
+    *cursor = (struct object_id){ 0, 0 };
+    if (leader == nullptr) {
+        return -EHOSTUNREACH;
+    }
+    accounts->backup_ms = MAX(accounts->backup_ms, leader->kept_ms);
+    rc = CALL_READ_ACCOUNTS(
+        TO_LEADER(rpc, status->map, .shard = shard, .timeout_ms = CALL_MS,
+                  .attempt_ms = CALL_MS, .first_node = leader->node),
+        &reply, .after_session = after.session, .after_serial = after.serial,
+        .k = usual->k, .m = usual->m);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = take_page(survey, status->shards[shard].n_replicas, reply);
+    if (rc == 0) {
+        *cursor =
+            (struct object_id){ reply->after_session, reply->after_serial };
+    }
+    accounts->preallocated += reply->reserved;
+    accounts->has_trash |= reply->has_trash;
+    gabion__read_accounts_reply__free_unpacked(reply, nullptr);
     return rc;
 }
 
-/* Each shard gets an equal part of the time that is left. Returns the last
- * error. */
+/* The shards take turns, so that one with most of the objects gets most of the
+ * time. First pages may exceed the deadline. Returns the last error. */
 static int survey_shards(struct rpc_client *rpc,
                          const struct cluster_status *status,
                          int64_t deadline_ms,
                          struct survey *survey,
                          struct space_accounts *accounts)
 {
+    struct object_id cursors[SHARDS_MAX] = {};
+    size_t n_unfinished = status->n_shards;
     int last_rc = 0;
 
-    for (uint32_t i = 0; i < status->n_shards && last_rc != -EACCES; i++) {
-        const struct replica_status *leader = status->shards[i].leader;
-        int64_t now_ms = clock_mono_ms();
-        int rc = -EHOSTUNREACH;
+    assert(status->n_shards <= SHARDS_MAX);
+    for (size_t turn = 0; n_unfinished > 0 && last_rc != -EACCES; turn++) {
+        uint32_t shard = (uint32_t)(turn % status->n_shards);
+        bool is_first = turn < status->n_shards;
+        int rc;
 
-        if (leader != nullptr && now_ms < deadline_ms + CALL_MS) {
-            accounts->backup_ms = MAX(accounts->backup_ms, leader->kept_ms);
-            rc = survey_shard(
-                LEADER_CALL(rpc, status->map, .shard = i, .timeout_ms = CALL_MS,
-                            .attempt_ms = CALL_MS, .first_node = leader->node),
-                status->shards[i].n_replicas,
-                now_ms +
-                    (deadline_ms - now_ms) / (int64_t)(status->n_shards - i),
-                survey, accounts);
+        if (!is_first && cursors[shard].session == 0) {
+            continue;
         }
+        if (clock_mono_ms() >= deadline_ms + (is_first ? CALL_MS : 0)) {
+            break;
+        }
+        rc = survey_page(rpc, status, shard, &cursors[shard], survey, accounts);
         last_rc = rc != 0 ? rc : last_rc;
+        n_unfinished -= cursors[shard].session == 0;
     }
-    survey->is_partial |= last_rc != 0;
+    survey->is_partial = n_unfinished > 0 || last_rc != 0;
     return last_rc;
 }
 
@@ -236,9 +248,11 @@ static void move_inlined(const struct survey *survey,
 }
 
 /* Only the nodes know how much compression has saved, and which blocks they
- * have lost. Blocks that no object explains are dead, or not committed yet. */
+ * have lost. Blocks that no object explains are dead, or not committed yet.
+ * The nodes have reported first, so they lack the dead bytes of later
+ * overwrites. */
 static void balance(const struct cluster_status *status,
-                    const struct survey *survey,
+                    struct survey *survey,
                     struct space_accounts *accounts)
 {
     uint64_t plain = sum_on_disk(survey->plain);
@@ -250,6 +264,10 @@ static void balance(const struct cluster_status *status,
         plain = (uint64_t)((double)plain / (double)(plain + compressed) *
                            (double)blocks);
         compressed = compressed > 0 ? blocks : 0;
+    }
+    if (!survey->is_partial && plain > blocks) {
+        survey->plain[ACCOUNT_DEAD] -=
+            MIN(survey->plain[ACCOUNT_DEAD], plain - blocks);
     }
     plain = MIN(plain, blocks);
     compressed = MIN(compressed, blocks - plain);
