@@ -336,6 +336,20 @@ static enum shortage classify_locked(const struct object_writer *writer,
                : SHORTAGE_OF_NODES;
 }
 
+/* Whether a hard writer that lacks space waits for unreachable nodes. It does
+ * not if the others are enough to clean, and the full ones alone keep the
+ * outage going. Those have room for reserved bytes. */
+static bool awaits_nodes_locked(const struct object_writer *writer,
+                                const struct write_outage *outage)
+{
+    const struct outage_nodes *nodes = &outage->nodes;
+
+    return nodes->faults.down != 0 &&
+           (writer->is_reserved ||
+            nodes->n - count_bits(nodes->faults.down) < outage->n_needed ||
+            nodes->n - count_bits(nodes->faults.full) >= outage->n_needed);
+}
+
 static int decide(const struct object_writer *writer,
                   struct write_outage *outage,
                   bool was_refused,
@@ -351,7 +365,7 @@ static int decide(const struct object_writer *writer,
         outage->is_blocking = false;
         return is_steady_locked(outage) ? -ERR_TOO_WIDE : 0;
     case SHORTAGE_OF_SPACE:
-        outage->is_blocking = !is_soft && outage->nodes.faults.down != 0;
+        outage->is_blocking = !is_soft && awaits_nodes_locked(writer, outage);
         return !outage->is_blocking && was_refused &&
                        (has_timed_out || is_steady_locked(outage))
                    ? -ENOSPC

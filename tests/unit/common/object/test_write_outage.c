@@ -221,6 +221,23 @@ START_TEST(a_hard_mount_waits_for_the_node_that_has_space)
 }
 END_TEST
 
+/* One node has space, and four are full or down. Node 5 is down for a while. */
+START_TEST(a_hard_mount_waits_only_if_too_few_nodes_are_up)
+{
+    struct cluster *c = new_cluster_with(6, &small42, SHORT_MS, 0);
+
+    c->objio->config.is_hard = true;
+    write_outage_allow_narrowing(c->objio, true);
+    set_modes(c, 5, FAKE_DOWN);
+    set_modes(c, 4, FAKE_FULL);
+    set_modes(c, 1, _i == 0 ? FAKE_FULL : FAKE_DOWN);
+    block_fake_schedule(c->fake, clock_mono_ms() + (_i == 0 ? SOON_MS : 1500),
+                        5, FAKE_UP);
+    ck_assert_int_eq(store_fitted(c), _i == 0 ? -ENOSPC : 1);
+    free_cluster(c);
+}
+END_TEST
+
 START_TEST(nodes_that_fail_slowly_are_down_until_they_reply)
 {
     struct cluster *c = new_cluster(6, &small42);
@@ -319,6 +336,8 @@ int main(void)
     tcase_add_test(tcase, the_code_is_narrow_until_the_full_nodes_have_space);
     tcase_add_loop_test(tcase, full_nodes_narrow_no_code_of_a_job, 0, 2);
     tcase_add_test(tcase, a_hard_mount_waits_for_the_node_that_has_space);
+    tcase_add_loop_test(tcase, a_hard_mount_waits_only_if_too_few_nodes_are_up,
+                        0, 2);
     tcase_add_test(tcase, nodes_that_fail_slowly_are_down_until_they_reply);
     tcase_add_loop_test(tcase, a_spilled_object_does_not_wait_for_its_nodes, 0,
                         2);
