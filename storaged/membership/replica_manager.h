@@ -30,8 +30,8 @@ struct replica_manager_config {
      * and those that could not be opened or deleted. */
     void (*open_dormant)(void *context);
 
-    /* Keep nodes of releases below the floor out of the shards that have not
-     * migrated yet. Returns whether there are such shards. */
+    /* Keep nodes of releases below the floor out of the shards. Returns
+     * whether a replica has yet to migrate. */
     bool (*mute_old)(void *context, const struct cluster_map *map);
 
     /* Whether this node has a replica of the shard, even a failed one. */

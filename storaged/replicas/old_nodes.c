@@ -1,11 +1,10 @@
-/* Keeps the nodes that do not support FEATURE_LEVEL_FLOOR out of the shards
- * that have yet to migrate to it.
+/* Keeps the nodes that do not support FEATURE_LEVEL_FLOOR out of the shards.
  *
  * Raft messages do not show their sender's release. Such a node could therefore
- * be elected, and would serve at the old level. Its vote could also let one
- * upgraded node migrate a shard whose other replicas would then stop. So while
- * a node has a replica below the floor, it sends such nodes no messages. After
- * the migration, their replicas stop at its entry. */
+ * be elected. Before the migration it would serve at the old level, and after
+ * it not at all. Its vote could also let one upgraded node migrate a shard
+ * whose other replicas would then stop. So it gets no messages. The cluster
+ * rises above the floor only once no such node has a replica. */
 #include <errno.h>
 #include <inttypes.h>
 
@@ -62,7 +61,8 @@ bool old_nodes_mute(void *context, const struct cluster_map *map)
 {
     struct metadata *metadata = context;
     bool is_partner[PLACEMENT_NODES_MAX] = { false };
-    bool is_due = has_old_replica(metadata);
+    bool is_migrating = has_old_replica(metadata);
+    bool is_due = is_migrating || map->feature_level <= FEATURE_LEVEL_FLOOR;
 
     if (is_due) {
         topology_mark_partners(map, metadata->config.node, is_partner);
@@ -76,5 +76,5 @@ bool old_nodes_mute(void *context, const struct cluster_map *map)
                             may_be_old(metadata, map, node));
     }
     metadata->may_mute = is_due;
-    return is_due;
+    return is_migrating;
 }
