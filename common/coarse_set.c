@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "common/array.h"
+#include "common/bisect.h"
 
 void coarse_set_close(struct coarse_set *set)
 {
@@ -20,19 +21,7 @@ static void add_all(struct coarse_set *set)
 /* Index of the first key that is not below `key`. */
 static size_t lower_bound(const struct coarse_set *set, uint64_t key)
 {
-    size_t low = 0;
-    size_t high = set->n_keys;
-
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-
-        if (set->keys[middle] < key) {
-            low = middle + 1;
-        } else {
-            high = middle;
-        }
-    }
-    return low;
+    return BISECT(0, set->n_keys, i, set->keys[i] < key);
 }
 
 bool coarse_set_may_overlap(const struct coarse_set *set,

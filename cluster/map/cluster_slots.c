@@ -3,6 +3,8 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "proto/wire.h"
+
 static void decode_ranges(const Gabion__ClusterMap *message,
                           struct cluster_map *map)
 {
@@ -65,12 +67,11 @@ static int encode_column(const uint16_t shards[METADATA_SLOTS],
 int cluster_slots_encode_move(Gabion__SlotTable *table,
                               const struct cluster_move *move)
 {
-    Gabion__SlotMove *added = malloc(sizeof *added);
+    Gabion__SlotMove *added = wire_new(&gabion__slot_move__descriptor);
 
     if (added == nullptr) {
         return -ENOMEM;
     }
-    gabion__slot_move__init(added);
     table->move = added;
     added->number = move->number;
     added->from = move->from;
@@ -90,13 +91,12 @@ int cluster_slots_encode_move(Gabion__SlotTable *table,
 int cluster_slots_encode(const struct cluster_map *map,
                          Gabion__ClusterMap *message)
 {
-    Gabion__SlotTable *table = malloc(sizeof *table);
+    Gabion__SlotTable *table = wire_new(&gabion__slot_table__descriptor);
     int rc;
 
     if (table == nullptr) {
         return -ENOMEM;
     }
-    gabion__slot_table__init(table);
     message->slots = table;
     table->version = map->slots_version;
     table->automatic = !map->has_manual_slots;

@@ -188,7 +188,6 @@ static void invert(const struct ec *ec,
     }
     rc = jerasure_invert_matrix(rows, ret_inverse, (int)k, WORD_BITS);
     assert(rc == 0); /* any k rows of the code are independent */
-    (void)rc;
 }
 
 /* Coefficients that give block `index` from the chosen blocks. */

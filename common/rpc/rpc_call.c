@@ -87,7 +87,6 @@ static void start_batch(struct rpc_exchange *exchange)
     error = grpc_call_start_batch(exchange->call, ops, sizeof ops / sizeof *ops,
                                   &impl->event, nullptr);
     assert(error == GRPC_CALL_OK);
-    (void)error;
 }
 
 static void run_event(struct rpc_event *event, bool is_ok);

@@ -72,7 +72,6 @@ static void start_batch(struct rpc_probe *probe)
     error = grpc_call_start_batch(probe->call, ops, sizeof ops / sizeof *ops,
                                   &probe->event, nullptr);
     assert(error == GRPC_CALL_OK);
-    (void)error;
 }
 
 struct rpc_probe *rpc_probe_start(grpc_channel *channel,

@@ -146,7 +146,6 @@ static int arm_one(struct request_lane *lane)
             lane->replies->cq, lane->cq, &request->event);
     }
     assert(error == GRPC_CALL_OK);
-    (void)error;
     lane->n_armed++;
     return 0;
 }
@@ -253,7 +252,6 @@ static void start_reply(struct rpc_request *request,
     error =
         grpc_call_start_batch(request->call, ops, n, &request->event, nullptr);
     assert(error == GRPC_CALL_OK);
-    (void)error;
 }
 
 void rpc_reply(struct rpc_request *request,

@@ -112,7 +112,6 @@ static int arm_one(struct stream_lane *lane)
         lane->streams->grpc, lane->handle, &stream->call, &stream->deadline,
         &stream->metadata, nullptr, lane->cq, lane->cq, &stream->arrival.event);
     assert(error == GRPC_CALL_OK);
-    (void)error;
     lane->n_armed++;
     return 0;
 }
@@ -142,7 +141,6 @@ static void start_batch(struct server_stream *stream,
         grpc_call_start_batch(stream->call, ops, n, &event->event, nullptr);
 
     assert(error == GRPC_CALL_OK);
-    (void)error;
     stream->n_batches++;
 }
 

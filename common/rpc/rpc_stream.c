@@ -153,7 +153,6 @@ static void start_batch(struct rpc_stream *stream,
         grpc_call_start_batch(stream->exchange.call, ops, n, event, nullptr);
 
     assert(error == GRPC_CALL_OK);
-    (void)error;
     stream->n_batches++;
 }
 

@@ -31,14 +31,6 @@ struct block_source {
 /* ------------------------------------------------------------------ segments
  */
 
-static const struct segment_file *find_segment(
-    const struct block_source *source,
-    uint64_t number)
-{
-    return SEARCH(source->segments, source->n_segments, segment_file_by_number,
-                  .number = number);
-}
-
 /* Open the segment unless it is open. Errors: those of open(2) */
 static int use_segment(struct block_source *source,
                        const struct segment_file *segment)
@@ -281,7 +273,9 @@ static int find_block(struct block_source *source,
     if (rc != 0) {
         return rc;
     }
-    segment = find_segment(source, place_segment(ret_row->place));
+    segment =
+        SEARCH(source->segments, source->n_segments, segment_file_by_number,
+               .number = place_segment(ret_row->place));
     if (segment == nullptr) {
         return -ENOENT;
     }

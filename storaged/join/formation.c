@@ -18,6 +18,7 @@
 #include "common/thread/lock_guard.h"
 #include "common/thread/worker.h"
 #include "proto/stubs.pb-c.h"
+#include "proto/wire.h"
 #include "storaged/join/formation_file.h"
 #include "storaged/join/formation_round.h"
 #include "storaged/state/superblock.h"
@@ -142,7 +143,7 @@ static enum problem adopt(struct formation *formation,
     if (!formation_may_join(reply->formation, formation->map->id)) {
         return FOREIGN;
     }
-    choice = formation_copy(reply->formation);
+    choice = wire_clone(&reply->formation->base);
     if (choice != nullptr) {
         choice->joins = joins;
     }
@@ -285,7 +286,7 @@ static enum problem copy_choice(struct formation *formation,
                               &formation->self)) {
         return FOREIGN;
     }
-    choice = formation_copy(reply->formation);
+    choice = wire_clone(&reply->formation->base);
     if (choice != nullptr) {
         choice->agreed = false;
     }

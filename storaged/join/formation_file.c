@@ -91,20 +91,6 @@ Gabion__Formation *formation_choice_new(const struct cluster_map *map,
     return choice;
 }
 
-Gabion__Formation *formation_copy(const Gabion__Formation *formation)
-{
-    size_t size = gabion__formation__get_packed_size(formation);
-    uint8_t *bytes = malloc(size);
-    Gabion__Formation *copy = nullptr;
-
-    if (bytes != nullptr) {
-        (void)gabion__formation__pack(formation, bytes);
-        copy = gabion__formation__unpack(nullptr, size, bytes);
-        free(bytes);
-    }
-    return copy;
-}
-
 bool formation_is_valid_list(Gabion__Founder *const *list, size_t n)
 {
     bool is_list = n > 0 && n <= PLACEMENT_NODES_MAX;

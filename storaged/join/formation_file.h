@@ -25,9 +25,6 @@ Gabion__Formation *formation_choice_new(const struct cluster_map *map,
                                         const struct initial_member *founders,
                                         bool by_host);
 
-/* A copy, or NULL when out of memory. */
-Gabion__Formation *formation_copy(const Gabion__Formation *formation);
-
 /* Whether a formation received from a peer is agreed and of this cluster. */
 bool formation_may_join(const Gabion__Formation *formation, uint64_t cluster);
 

@@ -32,12 +32,11 @@ static Gabion__Client *find_client(const Gabion__ClusterMap *map,
 static Gabion__Confines *copy_confines(const Gabion__Confines *confines,
                                        uint32_t number)
 {
-    Gabion__Confines *copy = malloc(sizeof *copy);
+    Gabion__Confines *copy = wire_new(&gabion__confines__descriptor);
 
     if (copy == nullptr) {
         return nullptr;
     }
-    gabion__confines__init(copy);
     copy->number = number;
     copy->root = confines->root;
     cluster_reuse_set_above(copy, confines->above);
@@ -55,13 +54,12 @@ static Gabion__Confines *copy_confines(const Gabion__Confines *confines,
 static Gabion__Client *new_client(const Gabion__ChangeClientRequest *request,
                                   uint32_t number)
 {
-    Gabion__Client *client = malloc(sizeof *client);
+    Gabion__Client *client = wire_new(&gabion__client__descriptor);
     bool is_whole;
 
     if (client == nullptr) {
         return nullptr;
     }
-    gabion__client__init(client);
     client->id = request->id;
     client->name = strdup(request->name);
     is_whole = client->name != nullptr;
@@ -217,17 +215,6 @@ static int change_aliases(Gabion__ClusterMap *map,
     return rc;
 }
 
-/* NULL when out of memory. */
-static Gabion__ClientLimits *new_limits(void)
-{
-    Gabion__ClientLimits *limits = malloc(sizeof *limits);
-
-    if (limits != nullptr) {
-        gabion__client_limits__init(limits);
-    }
-    return limits;
-}
-
 static int set_limits(Gabion__ClusterMap *map,
                       const Gabion__ChangeClientRequest *request)
 {
@@ -240,7 +227,7 @@ static int set_limits(Gabion__ClusterMap *map,
         return -ENOENT;
     }
     if (client->limits == nullptr) {
-        client->limits = new_limits();
+        client->limits = wire_new(&gabion__client_limits__descriptor);
     }
     if (client->limits == nullptr) {
         return -ENOMEM;

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "cluster/map/failure_domain.h"
+#include "cluster/map/id_list.h"
 #include "common/object/placement.h"
 #include "common/random.h"
 #include "common/rpc_address.h"
@@ -172,10 +173,9 @@ int map_edit_set_zone(Gabion__ClusterMap *map,
 static bool has_replica(const Gabion__ClusterMap *map, uint32_t node)
 {
     for (size_t i = 0; i < map->n_shard; i++) {
-        for (size_t j = 0; j < map->shard[i]->n_replica; j++) {
-            if (map->shard[i]->replica[j] == node) {
-                return true;
-            }
+        if (id_list_has32(map->shard[i]->replica, map->shard[i]->n_replica,
+                          node)) {
+            return true;
         }
     }
     return false;

@@ -54,12 +54,11 @@ static int encode_request_vote_result(const struct raft_request_vote_result *in,
 
 static Gabion__RaftEntry *encode_entry(const struct log_entry *entry)
 {
-    Gabion__RaftEntry *out = malloc(sizeof *out);
+    Gabion__RaftEntry *out = wire_new(&gabion__raft_entry__descriptor);
 
     if (out == nullptr) {
         return nullptr;
     }
-    gabion__raft_entry__init(out);
     out->term = entry->term;
     out->kind = entry->kind;
     if (wire_copy(&out->data, entry->data->data, entry->data->size) != 0) {
@@ -214,13 +213,12 @@ int raft_message_encode(const struct raft_sender *sender,
                         Gabion__RaftMessage **ret_message,
                         uint32_t *ret_node)
 {
-    Gabion__RaftMessage *out = malloc(sizeof *out);
+    Gabion__RaftMessage *out = wire_new(&gabion__raft_message__descriptor);
     int rc;
 
     if (out == nullptr) {
         return -ENOMEM;
     }
-    gabion__raft_message__init(out);
     out->group = sender->group;
     out->from = sender->replica;
     out->to = message->server_id;

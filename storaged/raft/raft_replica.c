@@ -7,6 +7,7 @@
 #include <sys/param.h>
 
 #include "common/array.h"
+#include "common/bisect.h"
 #include "common/clock.h"
 #include "common/random.h"
 #include "common/thread/lock_guard.h"
@@ -20,20 +21,11 @@ constexpr int COMPLAINT_PERIOD_MS = 60000;
 
 struct node_replica *node_find(struct raft_node *node, uint32_t group)
 {
-    size_t low = 0;
-    size_t high = node->n_replicas;
+    size_t at =
+        BISECT(0, node->n_replicas, i, node->replicas[i]->group < group);
 
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-
-        if (node->replicas[middle]->group < group) {
-            low = middle + 1;
-        } else {
-            high = middle;
-        }
-    }
-    return low < node->n_replicas && node->replicas[low]->group == group
-               ? node->replicas[low]
+    return at < node->n_replicas && node->replicas[at]->group == group
+               ? node->replicas[at]
                : nullptr;
 }
 

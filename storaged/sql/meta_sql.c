@@ -222,7 +222,6 @@ void meta_sql_close(struct meta_sql *sql)
         int code = sqlite3_close(sql->handle);
 
         assert(code == SQLITE_OK);
-        (void)code;
     }
     *sql = (struct meta_sql){ 0 };
 }
@@ -233,7 +232,6 @@ void meta_sql_bind(sqlite3_stmt *statement, const int64_t values[], size_t n)
         int code = sqlite3_bind_int64(statement, (int)i + 1, values[i]);
 
         assert(code == SQLITE_OK);
-        (void)code;
     }
 }
 
@@ -246,7 +244,6 @@ void meta_sql_bind_bytes(sqlite3_stmt *statement,
                                    size, SQLITE_STATIC);
 
     assert(code == SQLITE_OK);
-    (void)code;
 }
 
 int meta_sql_row(sqlite3_stmt *statement)

@@ -2,6 +2,7 @@
 
 #include <check.h>
 
+#include "proto/wire.h"
 #include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/meta/shard/meta_reply.h"
 
@@ -14,7 +15,7 @@ static void host_call(void *,
                       const Gabion__TxnRequest *request)
 {
     ck_assert_ptr_null(mover.request);
-    mover.request = meta_reply_copy(&request->base);
+    mover.request = wire_clone(&request->base);
     mover.tag = tag;
 }
 

@@ -51,7 +51,6 @@ static void start_batch(struct rpc_exchange *exchange)
                                   call->sent != nullptr ? 6 : 5, &call->event,
                                   nullptr);
     assert(error == GRPC_CALL_OK);
-    (void)error;
 }
 
 static void prepare(struct raw_call *call)

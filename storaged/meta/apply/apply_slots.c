@@ -36,10 +36,10 @@
 #include "storaged/meta/apply/apply_slots.h"
 
 #include <errno.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "cluster/meta/ino.h"
+#include "proto/wire.h"
 #include "storaged/meta/apply/apply_feed.h"
 #include "storaged/meta/slots/slot_rows.h"
 #include "storaged/meta/slots/slot_tables.h"
@@ -308,21 +308,6 @@ static int import_chunk(const struct step *step)
                  META_SLOT_AWAY, chunk->next);
 }
 
-/* Errors: -ENOMEM */
-static int copy_cursor(const Gabion__SlotCursor *cursor,
-                       Gabion__SlotCursor **ret_copy)
-{
-    uint8_t *packed = malloc(gabion__slot_cursor__get_packed_size(cursor) + 1);
-
-    if (packed == nullptr) {
-        return -ENOMEM;
-    }
-    *ret_copy = gabion__slot_cursor__unpack(
-        nullptr, gabion__slot_cursor__pack(cursor, packed), packed);
-    free(packed);
-    return *ret_copy != nullptr ? 0 : -ENOMEM;
-}
-
 static int import(const struct step *step)
 {
     const Gabion__SlotChunk *chunk = step->op->chunk;
@@ -346,7 +331,11 @@ static int import(const struct step *step)
         rc = import_chunk(step);
         cursor = chunk->next;
     }
-    return rc != 0 ? rc : copy_cursor(cursor, &step->apply->result->cursor);
+    if (rc != 0) {
+        return rc;
+    }
+    step->apply->result->cursor = wire_clone(&cursor->base);
+    return step->apply->result->cursor != nullptr ? 0 : -ENOMEM;
 }
 
 static int activate(const struct step *step)

@@ -38,7 +38,6 @@
  * transactions has a record; each lock has an intent, and each intent a
  * lock. */
 #include <errno.h>
-#include <stdlib.h>
 #include <sys/stat.h>
 
 #include "proto/wire.h"
@@ -49,7 +48,7 @@
 /* Compute the inode that the Create would make, as a message for its shard. */
 static int work_out(struct apply *apply, const Gabion__Create *op)
 {
-    Gabion__TxnInode *message = malloc(sizeof *message);
+    Gabion__TxnInode *message = wire_new(&gabion__txn_inode__descriptor);
     struct meta_inode parent;
     struct meta_inode inode;
     struct apply_acl acl;
@@ -58,7 +57,6 @@ static int work_out(struct apply *apply, const Gabion__Create *op)
     if (message == nullptr) {
         return -ENOMEM;
     }
-    gabion__txn_inode__init(message);
     apply->result->inode = message;
     rc = apply_get_directory(apply, op->parent, &parent);
     if (rc != 0) {

@@ -20,6 +20,7 @@
 #include <sys/stat.h>
 
 #include "common/array.h"
+#include "common/bisect.h"
 #include "common/log.h"
 #include "common/thread/lock_guard.h"
 #include "storaged/meta/db/meta_db_internal.h"
@@ -65,19 +66,7 @@ int meta_db_integer(struct meta_db *db,
 /* Index of the session, or its insertion point. */
 static size_t find_session(const struct meta_db *db, uint64_t id)
 {
-    size_t low = 0;
-    size_t high = db->n_sessions;
-
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-
-        if (db->sessions[middle].id < id) {
-            low = middle + 1;
-        } else {
-            high = middle;
-        }
-    }
-    return low;
+    return BISECT(0, db->n_sessions, i, db->sessions[i].id < id);
 }
 
 struct meta_session *meta_db_session(struct meta_db *db, uint64_t id)
@@ -631,7 +620,6 @@ void meta_db_unpin(struct meta_db *db)
     unsigned before = atomic_fetch_sub(&db->n_pins, 1);
 
     assert(before > 0);
-    (void)before;
 }
 
 uint64_t meta_db_wal_pages(struct meta_db *db)

@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/encoding.h"
 #include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/meta/db/meta_inode.h"
 #include "storaged/sql/meta_create.h"
@@ -31,24 +32,17 @@ static char *root_sql(const struct meta_shard_id *id, int64_t now_ns)
 /* The map, as SQLite writes a blob: x'...'. NULL when out of memory. */
 static char *blob_sql(const struct cluster_map *map)
 {
-    static const char digits[] = "0123456789abcdef";
     Gabion__ClusterMap *message = cluster_map_encode(map);
     size_t size =
         message != nullptr ? gabion__cluster_map__get_packed_size(message) : 0;
     uint8_t *bytes = malloc(size + 1);
     char *text = malloc(2 * size + 4);
-    char *end = text;
 
     if (message != nullptr && bytes != nullptr && text != nullptr) {
         (void)gabion__cluster_map__pack(message, bytes);
-        *end++ = 'x';
-        *end++ = '\'';
-        for (size_t i = 0; i < size; i++) {
-            *end++ = digits[bytes[i] >> 4];
-            *end++ = digits[bytes[i] & 15];
-        }
-        *end++ = '\'';
-        *end = '\0';
+        memcpy(text, "x'", 3);
+        encoding_to_hex(bytes, size, text + 2);
+        memcpy(text + 2 + 2 * size, "'", 2);
     } else {
         free(text);
         text = nullptr;

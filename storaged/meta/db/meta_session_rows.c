@@ -2,65 +2,46 @@
 
 #include "storaged/meta/db/meta_db_internal.h"
 
-/* Run a statement with up to two parameters. With `ret_value`, it returns one
- * integer. The statements are rare, so the database does not keep them
- * prepared. */
-static int run(struct meta_db *db,
-               const char *text,
-               const int64_t parameters[2],
-               uint64_t *ret_value)
-{
-    sqlite3 *handle = db->writer.handle;
-    sqlite3_stmt *statement = nullptr;
-    int rc = sqlite3_prepare_v2(handle, text, -1, &statement, nullptr);
-
-    if (rc != SQLITE_OK) {
-        return meta_sql_fail(handle, rc);
-    }
-    meta_sql_bind(statement, parameters,
-                  (size_t)sqlite3_bind_parameter_count(statement));
-    rc = ret_value != nullptr ? meta_sql_row(statement)
-                              : meta_sql_run(statement);
-    if (rc == 0 && ret_value != nullptr) {
-        *ret_value = meta_sql_u64(statement, 0);
-    }
-    (void)sqlite3_finalize(statement);
-    return rc;
-}
-
 int meta_session_rows_set_idle(struct meta_db *db,
                                uint64_t session,
                                bool is_idle)
 {
-    return run(db,
-               is_idle ? "INSERT OR REPLACE INTO meta(key, value)"
-                         " VALUES ('idle:' || ?1, ?1)"
-                       : "DELETE FROM meta WHERE key = 'idle:' || ?1",
-               (int64_t[2]){ (int64_t)session }, nullptr);
+    return meta_sql_change(&db->writer,
+                           is_idle
+                               ? "INSERT OR REPLACE INTO meta(key, value)"
+                                 " VALUES ('idle:' || ?1, ?1)"
+                               : "DELETE FROM meta WHERE key = 'idle:' || ?1",
+                           SQL_VALUES(session));
 }
 
 int meta_session_rows_put_nonce(struct meta_db *db,
                                 uint64_t session,
                                 uint64_t nonce)
 {
-    return run(db,
-               "INSERT OR REPLACE INTO meta(key, value)"
-               " VALUES ('nonce:' || ?1, ?2)",
-               (int64_t[2]){ (int64_t)session, (int64_t)nonce }, nullptr);
+    return meta_sql_change(&db->writer,
+                           "INSERT OR REPLACE INTO meta(key, value)"
+                           " VALUES ('nonce:' || ?1, ?2)",
+                           SQL_VALUES(session, nonce));
 }
 
 int meta_session_rows_find_nonce(struct meta_db *db,
                                  uint64_t nonce,
                                  uint64_t *ret_session)
 {
-    return run(db,
-               "SELECT CAST(substr(key, 7) AS INTEGER) FROM meta"
-               " WHERE key > 'nonce:' AND key < 'nonce;' AND value = ?1"
-               " ORDER BY key",
-               (int64_t[2]){ (int64_t)nonce }, ret_session);
+    int64_t session;
+    int rc =
+        meta_sql_fetch(&db->writer,
+                       "SELECT CAST(substr(key, 7) AS INTEGER) FROM meta"
+                       " WHERE key > 'nonce:' AND key < 'nonce;' AND value = ?1"
+                       " ORDER BY key",
+                       SQL_VALUES(nonce), &session);
+
+    if (rc == 0) {
+        *ret_session = (uint64_t)session;
+    }
+    return rc;
 }
 
-/* Both are frequent while the shard is recording. */
 int meta_session_rows_set_reports_closes(struct meta_db *db, uint64_t session)
 {
     return meta_sql_change(
@@ -82,13 +63,15 @@ int meta_session_rows_set_dormant(struct meta_db *db,
                                   uint64_t session,
                                   bool is_dormant)
 {
-    return run(
-        db,
-        is_dormant ? "INSERT OR IGNORE INTO meta(key, value)"
-                     " VALUES ('dormant:' || ?1, ?2)"
-                   : "DELETE FROM meta WHERE key = 'dormant:' || ?1",
-        (int64_t[2]){ (int64_t)session, (int64_t)db->counters.next_orphan },
-        nullptr);
+    if (!is_dormant) {
+        return meta_sql_change(&db->writer,
+                               "DELETE FROM meta WHERE key = 'dormant:' || ?1",
+                               SQL_VALUES(session));
+    }
+    return meta_sql_change(
+        &db->writer,
+        "INSERT OR IGNORE INTO meta(key, value) VALUES ('dormant:' || ?1, ?2)",
+        SQL_VALUES(session, db->counters.next_orphan));
 }
 
 int meta_session_rows_check_dormant(struct meta_db *db, uint64_t session)
@@ -102,9 +85,9 @@ int meta_session_rows_check_dormant(struct meta_db *db, uint64_t session)
 
 int meta_session_rows_delete(struct meta_db *db, uint64_t session)
 {
-    return run(db,
-               "DELETE FROM meta WHERE key IN"
-               " ('idle:' || ?1, 'nonce:' || ?1, 'closes:' || ?1,"
-               " 'dormant:' || ?1)",
-               (int64_t[2]){ (int64_t)session }, nullptr);
+    return meta_sql_change(&db->writer,
+                           "DELETE FROM meta WHERE key IN"
+                           " ('idle:' || ?1, 'nonce:' || ?1, 'closes:' || ?1,"
+                           " 'dormant:' || ?1)",
+                           SQL_VALUES(session));
 }

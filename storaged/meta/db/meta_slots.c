@@ -6,16 +6,6 @@
 
 #include "storaged/meta/db/meta_db_internal.h"
 
-static int prepare(struct meta_sql *sql,
-                   const char *text,
-                   sqlite3_stmt **ret_statement)
-{
-    int code =
-        sqlite3_prepare_v2(sql->handle, text, -1, ret_statement, nullptr);
-
-    return code == SQLITE_OK ? 0 : meta_sql_fail(sql->handle, code);
-}
-
 int meta_slots_check(const struct meta_slots *slots, uint64_t ino)
 {
     switch (meta_slots_state(slots, ino)) {
@@ -55,8 +45,9 @@ int meta_slots_read(sqlite3_stmt *query,
 int meta_slots_read_state(struct meta_sql *sql, Gabion__SlotState **ret_state)
 {
     sqlite3_stmt *row = nullptr;
-    int rc = prepare(
-        sql, "SELECT (SELECT value FROM meta WHERE key = 'slot_state')", &row);
+    int rc = meta_sql_query(
+        sql, "SELECT (SELECT value FROM meta WHERE key = 'slot_state')",
+        nullptr, 0, &row);
 
     if (rc == 0) {
         rc = meta_sql_row(row);
@@ -67,7 +58,7 @@ int meta_slots_read_state(struct meta_sql *sql, Gabion__SlotState **ret_state)
             sqlite3_column_blob(row, 0));
         rc = *ret_state != nullptr ? 0 : -EBADMSG;
     }
-    (void)sqlite3_finalize(row);
+    (void)sqlite3_reset(row);
     return rc;
 }
 
@@ -90,12 +81,11 @@ int meta_slots_load(struct meta_db *db)
 {
     Gabion__SlotState *state = nullptr;
     sqlite3_stmt *query = nullptr;
-    int rc = prepare(&db->writer, META_SLOTS_QUERY, &query);
+    int rc = meta_sql_query(&db->writer, META_SLOTS_QUERY, nullptr, 0, &query);
 
     if (rc == 0) {
         rc = meta_slots_read(query, &db->id, &db->slots);
     }
-    (void)sqlite3_finalize(query);
     if (rc == 0) {
         rc = meta_slots_read_state(&db->writer, &state);
     }
@@ -113,10 +103,10 @@ static int write_rows(struct meta_db *db, const Gabion__SlotState *state)
     int rc = packed != nullptr ? 0 : -ENOMEM;
 
     if (rc == 0) {
-        rc = prepare(&db->writer,
-                     "INSERT OR REPLACE INTO meta"
-                     " VALUES ('slots', ?1), ('slot_state', ?2)",
-                     &put);
+        rc = meta_sql_query(&db->writer,
+                            "INSERT OR REPLACE INTO meta"
+                            " VALUES ('slots', ?1), ('slot_state', ?2)",
+                            nullptr, 0, &put);
     }
     if (rc == 0) {
         meta_sql_bind_bytes(put, 1, &db->slots, sizeof db->slots);
@@ -124,7 +114,6 @@ static int write_rows(struct meta_db *db, const Gabion__SlotState *state)
                             gabion__slot_state__pack(state, packed));
         rc = meta_sql_run(put);
     }
-    (void)sqlite3_finalize(put);
     free(packed);
     return rc;
 }

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <sys/queue.h>
 
+#include "cluster/map/id_list.h"
 #include "common/clock.h"
 #include "common/thread/lock_guard.h"
 #include "storaged/meta/feed/feed_service.h"
@@ -35,12 +36,7 @@ struct close_probe {
 
 static bool is_held(const Gabion__HeartbeatRequest *request, uint64_t ino)
 {
-    for (size_t i = 0; i < request->n_held; i++) {
-        if (request->held[i] == ino) {
-            return true;
-        }
-    }
-    return false;
+    return id_list_has64(request->held, request->n_held, ino);
 }
 
 /* A file that the session holds stays in its heartbeats until it is closed. */

@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "cluster/map/id_list.h"
 #include "common/array.h"
 #include "common/thread/lock_guard.h"
 #include "storaged/meta/jobs/heal_ops.h"
@@ -54,21 +55,11 @@ bool heal_inbox_has_doubts(struct heal_inbox *inbox)
     return inbox->n_assessed < inbox->n_renewals;
 }
 
-static bool has_node(const struct heal_silent *silent, uint32_t node)
-{
-    for (size_t i = 0; i < silent->n; i++) {
-        if (silent->nodes[i] == node) {
-            return true;
-        }
-    }
-    return false;
-}
-
 static int add_node(struct heal_silent *silent, uint32_t node)
 {
     int rc;
 
-    if (has_node(silent, node)) {
+    if (id_list_has32(silent->nodes, silent->n, node)) {
         return 0;
     }
     rc = ARRAY_GROW(&silent->nodes, silent->n);
@@ -96,7 +87,7 @@ static int add_silent_homes(struct heal_silent *silent,
 bool heal_inbox_is_silent(struct heal_inbox *inbox, uint32_t node)
 {
     LOCK_GUARD(&inbox->lock);
-    return has_node(&inbox->silent, node);
+    return id_list_has32(inbox->silent.nodes, inbox->silent.n, node);
 }
 
 void heal_inbox_retry(struct heal_inbox *inbox,

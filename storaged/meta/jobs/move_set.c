@@ -7,6 +7,7 @@
 
 #include "cluster/meta/ino.h"
 #include "common/array.h"
+#include "common/bisect.h"
 #include "common/object/policy.h"
 #include "common/sorted.h"
 #include "storaged/meta/query/meta_read_hold.h"
@@ -158,19 +159,8 @@ static void add_extent(struct builder *builder,
 static size_t find_range(const struct builder *builder,
                          const struct meta_piece *piece)
 {
-    size_t low = builder->first_range;
-    size_t high = builder->n_ranges;
-
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-
-        if (end_of(&builder->ranges[middle].piece) <= piece->object_offset) {
-            low = middle + 1;
-        } else {
-            high = middle;
-        }
-    }
-    return low;
+    return BISECT(builder->first_range, builder->n_ranges, i,
+                  end_of(&builder->ranges[i].piece) <= piece->object_offset);
 }
 
 static bool overlaps(const struct builder *builder,

@@ -7,6 +7,7 @@
 
 #include "cluster/calls/key_client.h"
 #include "cluster/map/cluster_keys.h"
+#include "cluster/map/id_list.h"
 #include "cluster/map/topology.h"
 #include "common/clock.h"
 #include "common/feature.h"
@@ -183,16 +184,6 @@ static int check_spread(const struct planner *planner,
     return -ENOKEY;
 }
 
-static bool has_host(const uint64_t *hosts, size_t n, uint64_t host)
-{
-    for (size_t i = 0; i < n; i++) {
-        if (hosts[i] == host) {
-            return true;
-        }
-    }
-    return false;
-}
-
 /* Only the nodes of `gabion server` know whether its disks have the keys. It
  * has created its cluster, so it is among the hosts with the lowest nodes.
  * Errors: -EKEYREJECTED */
@@ -209,7 +200,7 @@ static int check_unexposed(const struct planner *planner,
         struct errmsg why = { "" };
         int rc = 0;
 
-        if (has_host(hosts, n, host) || node->dead ||
+        if (id_list_has64(hosts, n, host) || node->dead ||
             !planner_nodes_is_up(planner, node->id)) {
             continue;
         }

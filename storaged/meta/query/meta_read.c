@@ -159,7 +159,7 @@ int meta_read_lookup(struct meta_reader *reader,
                      const Gabion__LookupRequest *request,
                      Gabion__AttrReply **ret_reply)
 {
-    Gabion__AttrReply *reply = malloc(sizeof *reply);
+    Gabion__AttrReply *reply = wire_new(&gabion__attr_reply__descriptor);
     struct meta_inode inode;
     uint64_t epoch;
     int rc;
@@ -167,7 +167,6 @@ int meta_read_lookup(struct meta_reader *reader,
     if (reply == nullptr) {
         return -ENOMEM;
     }
-    gabion__attr_reply__init(reply);
     epoch = meta_reader_epoch(reader);
     rc = request->snapshot == 0
              ? lookup_name(reader, request, &inode, &reply->cookie)
@@ -264,7 +263,7 @@ int meta_read_attr(struct meta_reader *reader,
                    const Gabion__GetAttrRequest *request,
                    Gabion__AttrReply **ret_reply)
 {
-    Gabion__AttrReply *reply = malloc(sizeof *reply);
+    Gabion__AttrReply *reply = wire_new(&gabion__attr_reply__descriptor);
     struct meta_inode inode;
     uint64_t epoch;
     int rc;
@@ -272,7 +271,6 @@ int meta_read_attr(struct meta_reader *reader,
     if (reply == nullptr) {
         return -ENOMEM;
     }
-    gabion__attr_reply__init(reply);
     epoch = meta_reader_epoch(reader);
     rc = request->snapshot == 0
              ? meta_reader_inode(reader, request->ino, &inode)
@@ -396,18 +394,11 @@ int meta_read_dir(struct meta_reader *reader,
                   const Gabion__ReadDirRequest *request,
                   Gabion__ReadDirReply **ret_reply)
 {
-    Gabion__ReadDirReply *reply = malloc(sizeof *reply);
-    int rc = -EINVAL;
+    bool is_valid = request->limit > 0 && request->limit <= READ_DIR_MAX;
 
-    if (reply == nullptr) {
-        return -ENOMEM;
-    }
-    gabion__read_dir_reply__init(reply);
-    if (request->limit > 0 && request->limit <= READ_DIR_MAX) {
-        rc = meta_reader_run_in(reader, request->snapshot, fill_dir, check_dir,
-                                request, reply);
-    }
-    return meta_reader_finish(rc, &reply->base, &reply->error, ret_reply);
+    return meta_reader_answer(reader, request->snapshot,
+                              is_valid ? fill_dir : nullptr, check_dir, request,
+                              &gabion__read_dir_reply__descriptor, ret_reply);
 }
 
 static int fill_link(struct meta_reader *reader,
@@ -445,14 +436,7 @@ int meta_read_link(struct meta_reader *reader,
                    const Gabion__ReadLinkRequest *request,
                    Gabion__ReadLinkReply **ret_reply)
 {
-    Gabion__ReadLinkReply *reply = malloc(sizeof *reply);
-    int rc;
-
-    if (reply == nullptr) {
-        return -ENOMEM;
-    }
-    gabion__read_link_reply__init(reply);
-    rc = meta_reader_run_in(reader, request->snapshot, fill_link, check_link,
-                            request, reply);
-    return meta_reader_finish(rc, &reply->base, &reply->error, ret_reply);
+    return meta_reader_answer(reader, request->snapshot, fill_link, check_link,
+                              request, &gabion__read_link_reply__descriptor,
+                              ret_reply);
 }

@@ -220,8 +220,7 @@ static int find_outdated(struct meta_sql *sql,
         &rows);
 
     while (rc == 0 && search->found == 0 && (rc = meta_sql_row(rows)) == 0) {
-        const struct object_id id = { meta_sql_u64(rows, 0),
-                                      meta_sql_u64(rows, 1) };
+        const struct object_id id = meta_sql_object(rows, 0);
         uint32_t policy = (uint32_t)meta_sql_u64(rows, 2);
 
         if (meta_sql_u64(rows, 3) != 0 &&

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/bisect.h"
 #include "common/sorted.h"
 #include "proto/wire.h"
 #include "storaged/meta/query/meta_read_internal.h"
@@ -17,13 +18,12 @@ constexpr int STRETCH = 10000;
 static int add_object(Gabion__ListObjectsReply *reply,
                       const struct meta_stored_object *object)
 {
-    Gabion__ObjectInfo *info = malloc(sizeof *info);
+    Gabion__ObjectInfo *info = wire_new(&gabion__object_info__descriptor);
     uint8_t id[OBJECT_ID_SIZE];
 
     if (info == nullptr) {
         return -ENOMEM;
     }
-    gabion__object_info__init(info);
     reply->object[reply->n_object++] = info;
     reply->marked[reply->n_marked++] = object->is_marked;
     info->size = object->size;
@@ -92,24 +92,15 @@ static long find_object(const Gabion__FindExtentsRequest *request,
                         const struct object_id *id)
 {
     uint8_t bytes[OBJECT_ID_SIZE];
-    size_t low = 0;
-    size_t high = request->n_object;
+    size_t at;
 
     object_id_encode(id, bytes);
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        int order = memcmp(request->object[middle].data, bytes, sizeof bytes);
-
-        if (order == 0) {
-            return (long)middle;
-        }
-        if (order < 0) {
-            low = middle + 1;
-        } else {
-            high = middle;
-        }
-    }
-    return -1;
+    at = BISECT(0, request->n_object, i,
+                memcmp(request->object[i].data, bytes, sizeof bytes) < 0);
+    return at < request->n_object &&
+                   memcmp(request->object[at].data, bytes, sizeof bytes) == 0
+               ? (long)at
+               : -1;
 }
 
 /* The epoch of its death and its position follow. */
@@ -166,7 +157,7 @@ static int take_extent(struct meta_reader *reader,
                        const Gabion__FindExtentsRequest *request,
                        Gabion__FindExtentsReply *reply)
 {
-    struct object_id id = { meta_sql_u64(row, 3), meta_sql_u64(row, 4) };
+    struct object_id id = meta_sql_object(row, 3);
     long place = id.session != 0 ? find_object(request, &id) : -1;
     Gabion__FoundExtent *extent;
 
@@ -280,16 +271,9 @@ int meta_read_find_names(struct meta_reader *reader,
                          const Gabion__FindNamesRequest *request,
                          Gabion__FindNamesReply **ret_reply)
 {
-    Gabion__FindNamesReply *reply = malloc(sizeof *reply);
-    int rc;
-
-    if (reply == nullptr) {
-        return -ENOMEM;
-    }
-    gabion__find_names_reply__init(reply);
-    rc = meta_reader_run_in(reader, request->snapshot, fill_names, nullptr,
-                            request, reply);
-    return meta_reader_finish(rc, &reply->base, &reply->error, ret_reply);
+    return meta_reader_answer(reader, request->snapshot, fill_names, nullptr,
+                              request, &gabion__find_names_reply__descriptor,
+                              ret_reply);
 }
 
 /* ------------------------------------------------------------- directories */

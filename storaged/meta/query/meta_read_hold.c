@@ -70,23 +70,22 @@ int meta_read_parked(struct meta_reader *reader,
     const int64_t values[] = { (int64_t)cursor->after.session,
                                (int64_t)cursor->after.serial, META_PARKED_MAX };
     sqlite3_stmt *row;
-    int rc;
+    int rc = 0;
 
     *ret_n = 0;
     cursor->is_done = true;
     row = meta_reader_statement(reader, READ_KEPT_AFTER, values, 3);
-    while ((rc = meta_sql_row(row)) == 0) {
+    SQL_FOR_ROWS (row, &rc) {
         uint64_t died = meta_sql_u64(row, 2);
 
         cursor->is_done = false;
-        cursor->after =
-            (struct object_id){ meta_sql_u64(row, 0), meta_sql_u64(row, 1) };
+        cursor->after = meta_sql_object(row, 0);
         cursor->latest_death = MAX(cursor->latest_death, died);
         if (is_fast(&cursor->after) && died >= cursor->first_death) {
             ret_ids[(*ret_n)++] = cursor->after;
         }
     }
-    return rc == -ENOENT ? 0 : rc;
+    return rc;
 }
 
 int meta_read_hold_stats(struct meta_reader *reader,

@@ -224,6 +224,17 @@ MUST_CHECK int meta_reader_run_in(struct meta_reader *reader,
                                   const void *request,
                                   void *reply);
 
+/* Make a reply of `type` with meta_reader_run_in(), and end the read with
+ * meta_reader_finish(). `body` is NULL for an invalid request, whose reply has
+ * the error EINVAL. */
+MUST_CHECK int meta_reader_answer(struct meta_reader *reader,
+                                  uint64_t snapshot,
+                                  reader_body body,
+                                  reader_body check,
+                                  const void *request,
+                                  const ProtobufCMessageDescriptor *type,
+                                  void *ret_reply);
+
 /* Check for a lock with one of the READ_LOCK_* statements; `name` is for
  * READ_LOCK_NAME. Errors: -EINPROGRESS a lock exists; those of SQLite */
 MUST_CHECK int meta_reader_check(struct meta_reader *reader,

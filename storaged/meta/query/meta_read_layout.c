@@ -67,6 +67,7 @@ static int read_object(struct meta_reader *reader,
 {
     sqlite3_stmt *row = meta_reader_statement(
         reader, READ_OBJECT, SQL_VALUES(id->session, id->serial));
+    uint8_t bytes[OBJECT_ID_SIZE];
     int rc = meta_sql_row(row);
 
     if (rc != 0) {
@@ -79,13 +80,8 @@ static int read_object(struct meta_reader *reader,
     info->is_narrow = (sqlite3_column_int64(row, 3) & META_UNIT_NARROW) != 0;
     info->missing = (uint32_t)sqlite3_column_int64(row, 4);
     (void)sqlite3_reset(row);
-    info->id.data = malloc(OBJECT_ID_SIZE);
-    if (info->id.data == nullptr) {
-        return -ENOMEM;
-    }
-    info->id.len = OBJECT_ID_SIZE;
-    object_id_encode(id, info->id.data);
-    return 0;
+    object_id_encode(id, bytes);
+    return wire_copy(&info->id, bytes, sizeof bytes);
 }
 
 static int add_objects(struct meta_reader *reader,
@@ -287,18 +283,12 @@ static int read_layout(struct meta_reader *reader,
                        const Gabion__GetLayoutRequest *request,
                        Gabion__GetLayoutReply **ret_reply)
 {
-    Gabion__GetLayoutReply *reply = malloc(sizeof *reply);
-    int rc = -EINVAL;
+    bool is_valid = request->limit > 0 && request->limit <= LAYOUT_MAX;
 
-    if (reply == nullptr) {
-        return -ENOMEM;
-    }
-    gabion__get_layout_reply__init(reply);
-    if (request->limit > 0 && request->limit <= LAYOUT_MAX) {
-        rc = meta_reader_run_in(reader, request->snapshot, fill_layout,
-                                check_layout, request, reply);
-    }
-    return meta_reader_finish(rc, &reply->base, &reply->error, ret_reply);
+    return meta_reader_answer(reader, request->snapshot,
+                              is_valid ? fill_layout : nullptr, check_layout,
+                              request, &gabion__get_layout_reply__descriptor,
+                              ret_reply);
 }
 
 /* Add the layout of another file, if it is short and readable. Returns its size

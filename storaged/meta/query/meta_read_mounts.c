@@ -2,27 +2,22 @@
 
 #include "storaged/meta/query/meta_read_internal.h"
 
-/* The query is rare, so readers do not keep it prepared. */
 int meta_read_mounts(struct meta_reader *reader,
                      meta_mount_cb *take,
                      void *context)
 {
     sqlite3_stmt *rows = nullptr;
-    int rc = sqlite3_prepare_v2(
-        reader->sql.handle,
-        "SELECT id, CAST(host AS TEXT), opened_ns FROM session ORDER BY id", -1,
-        &rows, nullptr);
+    int rc = meta_sql_query(
+        &reader->sql,
+        "SELECT id, CAST(host AS TEXT), opened_ns FROM session ORDER BY id",
+        nullptr, 0, &rows);
 
-    if (rc != SQLITE_OK) {
-        return meta_sql_fail(reader->sql.handle, rc);
-    }
     SQL_FOR_ROWS (rows, &rc) {
         const char *host = (const char *)sqlite3_column_text(rows, 1);
 
         rc = take(context, meta_sql_u64(rows, 0), host != nullptr ? host : "",
                   sqlite3_column_int64(rows, 2));
     }
-    (void)sqlite3_finalize(rows);
     return rc;
 }
 
@@ -31,18 +26,14 @@ int meta_read_idle_sessions(struct meta_reader *reader,
                             void *context)
 {
     sqlite3_stmt *rows = nullptr;
-    int rc = sqlite3_prepare_v2(
-        reader->sql.handle,
-        "SELECT value FROM meta WHERE key > 'idle:' AND key < 'idle;'", -1,
-        &rows, nullptr);
+    int rc = meta_sql_query(
+        &reader->sql,
+        "SELECT value FROM meta WHERE key > 'idle:' AND key < 'idle;'", nullptr,
+        0, &rows);
 
-    if (rc != SQLITE_OK) {
-        return meta_sql_fail(reader->sql.handle, rc);
-    }
     SQL_FOR_ROWS (rows, &rc) {
         visit(context, meta_sql_u64(rows, 0));
     }
-    (void)sqlite3_finalize(rows);
     return rc;
 }
 

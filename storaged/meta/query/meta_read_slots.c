@@ -12,16 +12,6 @@
 #include "storaged/meta/snapshot/rows/history_report.h"
 #include "storaged/meta/usage/rows/parents.h"
 
-static int prepare(struct meta_reader *reader,
-                   const char *text,
-                   sqlite3_stmt **ret_statement)
-{
-    sqlite3 *handle = reader->sql.handle;
-    int code = sqlite3_prepare_v2(handle, text, -1, ret_statement, nullptr);
-
-    return code == SQLITE_OK ? 0 : meta_sql_fail(handle, code);
-}
-
 /* ------------------------------------------------------------------ chunks */
 
 static int add_expired(void *chunk_ptr, uint64_t id, uint64_t)
@@ -148,18 +138,13 @@ static int find_next_portion(struct meta_reader *reader,
                              uint64_t from,
                              uint64_t *ret_ino)
 {
-    sqlite3_stmt *row = nullptr;
-    int rc = prepare(reader,
-                     "SELECT ino FROM inode WHERE ino >= ?1"
-                     " ORDER BY ino LIMIT 1 OFFSET ?2",
-                     &row);
+    int64_t ino = 0;
+    int rc = meta_sql_fetch(&reader->sql,
+                            "SELECT ino FROM inode WHERE ino >= ?1"
+                            " ORDER BY ino LIMIT 1 OFFSET ?2",
+                            SQL_VALUES(from, COUNT_PORTION), &ino);
 
-    if (rc == 0) {
-        meta_sql_bind(row, SQL_VALUES(from, COUNT_PORTION));
-        rc = meta_sql_row(row);
-    }
-    *ret_ino = rc == 0 ? meta_sql_u64(row, 0) : 0;
-    (void)sqlite3_finalize(row);
+    *ret_ino = (uint64_t)ino;
     return rc == -ENOENT ? 0 : rc;
 }
 
@@ -167,7 +152,6 @@ static int count_inodes(struct meta_reader *reader,
                         uint64_t from,
                         Gabion__ShardStatsReply *reply)
 {
-    sqlite3_stmt *count = nullptr;
     int rc =
         from != 0 ? find_next_portion(reader, from, &reply->count_next) : 0;
     uint64_t last = reply->count_next != 0 ? reply->count_next - 1 : INT64_MAX;
@@ -180,20 +164,18 @@ static int count_inodes(struct meta_reader *reader,
         return -ENOMEM;
     }
     reply->n_slot_inodes = METADATA_SLOTS;
-    rc = prepare(reader,
-                 "SELECT count(*) FROM inode WHERE ino BETWEEN ?1 AND ?2",
-                 &count);
     for (unsigned slot = ino_slot(from); rc == 0 && slot <= ino_slot(last);
          slot++) {
-        meta_sql_bind(count, SQL_VALUES(MAX(from, ino_make(slot, 0)),
-                                        MIN(last, ino_make(slot + 1, 0) - 1)));
-        rc = meta_sql_row(count);
-        if (rc == 0) {
-            reply->slot_inodes[slot] = meta_sql_u64(count, 0);
-            (void)sqlite3_reset(count);
-        }
+        int64_t n = 0;
+
+        rc = meta_sql_fetch(
+            &reader->sql,
+            "SELECT count(*) FROM inode WHERE ino BETWEEN ?1 AND ?2",
+            SQL_VALUES(MAX(from, ino_make(slot, 0)),
+                       MIN(last, ino_make(slot + 1, 0) - 1)),
+            &n);
+        reply->slot_inodes[slot] = (uint64_t)n;
     }
-    (void)sqlite3_finalize(count);
     return rc;
 }
 
@@ -232,14 +214,13 @@ static int list_leases(struct meta_reader *reader,
                        void *context)
 {
     sqlite3_stmt *rows = nullptr;
-    int rc = prepare(reader, query, &rows);
+    int rc = meta_sql_query(&reader->sql, query, nullptr, 0, &rows);
 
     SQL_FOR_ROWS (rows, &rc) {
         found(context,
               &(struct meta_lease_conflict){ .ino = meta_sql_u64(rows, 0),
                                              .holder = meta_sql_u64(rows, 1) });
     }
-    (void)sqlite3_finalize(rows);
     return rc;
 }
 

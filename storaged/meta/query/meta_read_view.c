@@ -2,7 +2,6 @@
  * these, which have the same parameters and columns. ?9 is the snapshot. */
 #include <assert.h>
 #include <errno.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "storaged/convert/meta_migrate.h"
@@ -196,13 +195,7 @@ int meta_read_history(struct meta_reader *reader,
                       const Gabion__ReadHistoryRequest *request,
                       Gabion__ReadHistoryReply **ret_reply)
 {
-    Gabion__ReadHistoryReply *reply = malloc(sizeof *reply);
-    int rc;
-
-    if (reply == nullptr) {
-        return -ENOMEM;
-    }
-    gabion__read_history_reply__init(reply);
-    rc = meta_reader_run(reader, fill_history, nullptr, request, reply);
-    return meta_reader_finish(rc, &reply->base, &reply->error, ret_reply);
+    return meta_reader_answer(reader, 0, fill_history, nullptr, request,
+                              &gabion__read_history_reply__descriptor,
+                              ret_reply);
 }

@@ -7,6 +7,7 @@
 
 #include "cluster/meta/name_order.h"
 #include "proto/stubs.pb-c.h"
+#include "proto/wire.h"
 #include "storaged/meta/query/meta_read_internal.h"
 #include "storaged/meta/query/meta_read_retention.h"
 
@@ -27,16 +28,6 @@ constexpr unsigned LINKS_LISTED_MAX = 1024;
 constexpr unsigned LINK_SIZE = 288;
 
 /* -------------------------------------------------------------- InodeInfo */
-
-static Gabion__InodeInfo *info_new(void)
-{
-    Gabion__InodeInfo *info = malloc(sizeof *info);
-
-    if (info != nullptr) {
-        gabion__inode_info__init(info);
-    }
-    return info;
-}
 
 /* Free all that the message says about the inode. The name is kept. */
 static void info_clear(Gabion__InodeInfo *info)
@@ -69,7 +60,6 @@ static int set_complete(Gabion__InodeInfo *info,
                         sqlite3_stmt *row,
                         uint32_t annotation_max)
 {
-    ProtobufCBinaryData *annotation = &info->annotation;
     size_t size = (size_t)sqlite3_column_bytes(row, COLUMN_ANNOTATION);
 
     info->attr = meta_inode_attr(inode);
@@ -78,18 +68,10 @@ static int set_complete(Gabion__InodeInfo *info,
     }
     info->content_version =
         inode->data_version - meta_sql_u64(row, COLUMN_VERSION_OFFSET);
-    if (size == 0) {
-        return 0;
-    }
     info->is_annotation_cut = annotation_max != 0 && size > annotation_max;
     size = info->is_annotation_cut ? annotation_max : size;
-    annotation->data = malloc(size);
-    if (annotation->data == nullptr) {
-        return -ENOMEM;
-    }
-    memcpy(annotation->data, sqlite3_column_blob(row, COLUMN_ANNOTATION), size);
-    annotation->len = size;
-    return 0;
+    return wire_copy(&info->annotation,
+                     sqlite3_column_blob(row, COLUMN_ANNOTATION), size);
 }
 
 static bool is_complete(const Gabion__InodeInfo *info)
@@ -135,12 +117,11 @@ static int add_layout(struct meta_reader *reader,
 /* `row` has the name, or is NULL. */
 static int add_link(Gabion__InodeInfo *info, uint64_t parent, sqlite3_stmt *row)
 {
-    Gabion__FoundName *link = malloc(sizeof *link);
+    Gabion__FoundName *link = wire_new(&gabion__found_name__descriptor);
 
     if (link == nullptr) {
         return -ENOMEM;
     }
-    gabion__found_name__init(link);
     link->parent = parent;
     info->link[info->n_link++] = link;
     return row != nullptr ? meta_reader_copy_bytes(&link->name, row, 1) : 0;
@@ -283,7 +264,7 @@ static int fill_inspect(struct meta_reader *reader,
     }
     for (size_t i = 0; rc == 0 && i < request->n_query; i++) {
         const Gabion__InodeQuery *query = request->query[i];
-        Gabion__InodeInfo *info = info_new();
+        Gabion__InodeInfo *info = wire_new(&gabion__inode_info__descriptor);
 
         if (info == nullptr) {
             return -ENOMEM;
@@ -337,16 +318,9 @@ int meta_read_inspect(struct meta_reader *reader,
                       const Gabion__InspectRequest *request,
                       Gabion__InspectReply **ret_reply)
 {
-    Gabion__InspectReply *reply = malloc(sizeof *reply);
-    int rc;
-
-    if (reply == nullptr) {
-        return -ENOMEM;
-    }
-    gabion__inspect_reply__init(reply);
-    rc = meta_reader_run_in(reader, request->snapshot, fill_inspect,
-                            check_inspect, request, reply);
-    return meta_reader_finish(rc, &reply->base, &reply->error, ret_reply);
+    return meta_reader_answer(reader, request->snapshot, fill_inspect,
+                              check_inspect, request,
+                              &gabion__inspect_reply__descriptor, ret_reply);
 }
 
 /* -------------------------------------------------------------- ListByName */
@@ -371,7 +345,7 @@ static int add_entry(struct meta_reader *reader,
                      const Gabion__ListByNameRequest *request,
                      Gabion__ListByNameReply *reply)
 {
-    Gabion__InodeInfo *info = info_new();
+    Gabion__InodeInfo *info = wire_new(&gabion__inode_info__descriptor);
     struct meta_inode inode; /* all 0 if it is on another shard */
     int rc;
 
@@ -410,7 +384,7 @@ static int fill_list(struct meta_reader *reader,
     if (rc == 0 && request->wants_directory) {
         const Gabion__InodeQuery plain = GABION__INODE_QUERY__INIT;
 
-        reply->directory = info_new();
+        reply->directory = wire_new(&gabion__inode_info__descriptor);
         rc = reply->directory != nullptr
                  ? inspect_inode(reader, request->session, &plain, request->ino,
                                  reply->directory)
@@ -474,14 +448,7 @@ int meta_read_list_by_name(struct meta_reader *reader,
                            const Gabion__ListByNameRequest *request,
                            Gabion__ListByNameReply **ret_reply)
 {
-    Gabion__ListByNameReply *reply = malloc(sizeof *reply);
-    int rc;
-
-    if (reply == nullptr) {
-        return -ENOMEM;
-    }
-    gabion__list_by_name_reply__init(reply);
-    rc = meta_reader_run_in(reader, request->snapshot, fill_list, check_list,
-                            request, reply);
-    return meta_reader_finish(rc, &reply->base, &reply->error, ret_reply);
+    return meta_reader_answer(reader, request->snapshot, fill_list, check_list,
+                              request, &gabion__list_by_name_reply__descriptor,
+                              ret_reply);
 }

@@ -1,4 +1,5 @@
 /* A reader's SQLite connection and its statements. */
+#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -561,6 +562,30 @@ int meta_reader_finish(int rc,
     *error = -rc;
     memcpy(ret_reply, &reply, sizeof(ProtobufCMessage *));
     return 0;
+}
+
+int meta_reader_answer(struct meta_reader *reader,
+                       uint64_t snapshot,
+                       reader_body body,
+                       reader_body check,
+                       const void *request,
+                       const ProtobufCMessageDescriptor *type,
+                       void *ret_reply)
+{
+    const ProtobufCFieldDescriptor *error =
+        protobuf_c_message_descriptor_get_field_by_name(type, "error");
+    void *reply = wire_new(type);
+    int rc = -EINVAL;
+
+    assert(error != nullptr && error->type == PROTOBUF_C_TYPE_INT32);
+    if (reply == nullptr) {
+        return -ENOMEM;
+    }
+    if (body != nullptr) {
+        rc = meta_reader_run_in(reader, snapshot, body, check, request, reply);
+    }
+    return meta_reader_finish(
+        rc, reply, (void *)((char *)reply + error->offset), ret_reply);
 }
 
 int meta_reader_copy_bytes(ProtobufCBinaryData *target,

@@ -8,6 +8,7 @@
 #include "common/clock.h"
 #include "common/container.h"
 #include "common/thread/lock_guard.h"
+#include "proto/wire.h"
 #include "storaged/meta/service/lease_service_impl.h"
 #include "storaged/meta/session/running_programs.h"
 #include "storaged/meta/session/session_dormancy.h"
@@ -138,7 +139,7 @@ static void reply_after_waits(struct lease_service *service,
                                                 session, &ticket)
                           : 0;
     struct held_reply *held = rc == -EAGAIN ? malloc(sizeof *held) : nullptr;
-    ProtobufCMessage *copy = held != nullptr ? meta_reply_copy(reply) : nullptr;
+    ProtobufCMessage *copy = held != nullptr ? wire_clone(reply) : nullptr;
 
     if (copy == nullptr) {
         free(held);

@@ -9,6 +9,7 @@
 #include "common/container.h"
 #include "common/log.h"
 #include "common/rpc/rpc_caller.h"
+#include "proto/wire.h"
 #include "storaged/access/key_guard.h"
 #include "storaged/access/mirror_guard.h"
 #include "storaged/access/parity_guard.h"
@@ -273,7 +274,7 @@ static void reply_all(struct submission *submission,
 static int keep_copy(struct submission *submission,
                      const Gabion__OpResult *result)
 {
-    Gabion__OpResult *copy = meta_reply_copy(&result->base);
+    Gabion__OpResult *copy = wire_clone(&result->base);
     int rc;
 
     if (copy == nullptr) {

@@ -9,6 +9,7 @@
 #include "cluster/meta/session_number.h"
 #include "cluster/validate/validate.h"
 #include "common/array.h"
+#include "common/bisect.h"
 #include "common/coarse_set.h"
 #include "common/sorted.h"
 #include "common/thread/lock_guard.h"
@@ -56,19 +57,7 @@ static void clear_table(struct table *table)
 /* Index of the first session whose id is not below `id`. */
 static size_t lower_bound(const struct table *table, uint64_t id)
 {
-    size_t low = 0;
-    size_t high = table->n;
-
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-
-        if (table->entries[middle]->id < id) {
-            low = middle + 1;
-        } else {
-            high = middle;
-        }
-    }
-    return low;
+    return BISECT(0, table->n, i, table->entries[i]->id < id);
 }
 
 static struct session *find(const struct table *table, uint64_t id)

@@ -4,7 +4,6 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <stddef.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "common/err.h"
@@ -141,19 +140,4 @@ int meta_reply_get_error(const ProtobufCMessage *reply)
            (const char *)reply + field_offset(reply->descriptor, "error"),
            sizeof error);
     return error;
-}
-
-void *meta_reply_copy(const ProtobufCMessage *message)
-{
-    size_t size = protobuf_c_message_get_packed_size(message);
-    uint8_t *packed = malloc(size + 1);
-    ProtobufCMessage *copy = nullptr;
-
-    if (packed != nullptr) {
-        (void)protobuf_c_message_pack(message, packed);
-        copy = protobuf_c_message_unpack(message->descriptor, nullptr, size,
-                                         packed);
-    }
-    free(packed);
-    return copy;
 }

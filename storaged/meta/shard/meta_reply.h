@@ -41,7 +41,3 @@ uint32_t meta_request_shard(const struct rpc_request *request);
 
 /* The error of a reply. */
 int meta_reply_get_error(const ProtobufCMessage *reply);
-
-/* A deep copy of any message, which the caller frees with
- * protobuf_c_message_free_unpacked(). NULL when out of memory. */
-void *meta_reply_copy(const ProtobufCMessage *message);

@@ -5,6 +5,7 @@
 
 #include "cluster/meta/ino.h"
 #include "common/array.h"
+#include "proto/wire.h"
 #include "storaged/meta/db/meta_object.h"
 #include "storaged/meta/slots/slot_tables.h"
 
@@ -27,16 +28,6 @@ struct reading {
     size_t size;                      /* of the blobs in its rows */
     struct meta_object_tally objects; /* that its extents refer to */
 };
-
-static int prepare(struct reading *reading,
-                   const char *text,
-                   sqlite3_stmt **ret_statement)
-{
-    sqlite3 *handle = reading->tables.sql->handle;
-    int code = sqlite3_prepare_v2(handle, text, -1, ret_statement, nullptr);
-
-    return code == SQLITE_OK ? 0 : meta_sql_fail(handle, code);
-}
 
 static bool is_full(const struct reading *reading)
 {
@@ -206,18 +197,15 @@ static int add_changes(struct reading *reading)
 
     if (rc == 0) {
         rc =
-            prepare(reading, has_third ? CHANGES("key, third") : CHANGES("key"),
-                    &changes);
-    }
-    if (rc == 0) {
-        meta_sql_bind(changes,
-                      SQL_VALUES(next->change,
-                                 (int64_t)reading->rows_max * CHANGES_PER_ROW));
+            meta_sql_query(reading->tables.sql,
+                           has_third ? CHANGES("key, third") : CHANGES("key"),
+                           SQL_VALUES(next->change, (int64_t)reading->rows_max *
+                                                        CHANGES_PER_ROW),
+                           &changes);
     }
     SQL_FOR_ROWS_WHILE (changes, &rc, !is_full(reading)) {
         rc = add_change(reading, changes);
     }
-    (void)sqlite3_finalize(changes);
     if (rc == 0) {
         rc = meta_sql_integer(reading->tables.sql,
                               "SELECT coalesce(max(number), 0)"
@@ -233,62 +221,49 @@ static int add_changes(struct reading *reading)
 
 /* ---------------------------------------------------------------- objects */
 
-static int add_object(Gabion__SlotChunk *chunk,
-                      const struct object_id *id,
-                      sqlite3_stmt *row)
+static int add_object(struct reading *reading, const struct object_id *id)
 {
-    Gabion__ObjectInfo *info = malloc(sizeof *info);
+    Gabion__ObjectInfo *info = WIRE_ADD(reading->chunk, object, object_info);
+    uint8_t bytes[OBJECT_ID_SIZE];
+    int64_t row[4];
     int rc;
 
     if (info == nullptr) {
         return -ENOMEM;
     }
-    gabion__object_info__init(info);
-    chunk->object[chunk->n_object++] = info;
-    info->id.data = malloc(OBJECT_ID_SIZE);
-    if (info->id.data == nullptr) {
-        return -ENOMEM;
-    }
-    info->id.len = OBJECT_ID_SIZE;
-    object_id_encode(id, info->id.data);
-    meta_sql_bind(row, SQL_VALUES(id->session, id->serial));
-    rc = meta_sql_row(row);
+    rc = meta_sql_fetch(reading->tables.sql,
+                        "SELECT size, k, m, unit FROM object"
+                        " WHERE session = ?1 AND serial = ?2",
+                        SQL_VALUES(id->session, id->serial), row);
     if (rc != 0) {
         return rc == -ENOENT ? -EBADMSG : rc;
     }
-    info->size = meta_sql_u64(row, 0);
-    info->k = (uint32_t)sqlite3_column_int64(row, 1);
-    info->m = (uint32_t)sqlite3_column_int64(row, 2);
-    info->unit = (uint32_t)sqlite3_column_int64(row, 3);
-    info->is_narrow = (sqlite3_column_int64(row, 3) & META_UNIT_NARROW) != 0;
-    (void)sqlite3_reset(row);
-    return 0;
+    info->size = (uint64_t)row[0];
+    info->k = (uint32_t)row[1];
+    info->m = (uint32_t)row[2];
+    info->unit = (uint32_t)row[3];
+    info->is_narrow = (row[3] & META_UNIT_NARROW) != 0;
+    object_id_encode(id, bytes);
+    return wire_copy(&info->id, bytes, sizeof bytes);
 }
 
 static int add_objects(struct reading *reading)
 {
     Gabion__SlotChunk *chunk = reading->chunk;
     size_t n = reading->objects.n;
-    sqlite3_stmt *row = nullptr;
-    int rc;
+    int rc = 0;
 
     if (n == 0) {
         return 0;
     }
-    chunk->object = calloc(n, sizeof(Gabion__ObjectInfo *));
     chunk->loan = calloc(n, sizeof *chunk->loan);
-    if (chunk->object == nullptr || chunk->loan == nullptr) {
+    if (chunk->loan == nullptr) {
         return -ENOMEM;
     }
     chunk->n_loan = n;
-    rc = prepare(reading,
-                 "SELECT size, k, m, unit FROM object"
-                 " WHERE session = ?1 AND serial = ?2",
-                 &row);
     for (size_t i = 0; rc == 0 && i < n; i++) {
-        rc = add_object(chunk, &reading->objects.changes[i].id, row);
+        rc = add_object(reading, &reading->objects.changes[i].id);
     }
-    (void)sqlite3_finalize(row);
     return rc;
 }
 
@@ -296,13 +271,12 @@ static int fill(struct reading *reading,
                 const struct slot_set *slots,
                 const Gabion__SlotCursor *cursor)
 {
-    Gabion__SlotCursor *next = malloc(sizeof *next);
+    Gabion__SlotCursor *next = wire_new(&gabion__slot_cursor__descriptor);
     int rc;
 
     if (next == nullptr) {
         return -ENOMEM;
     }
-    gabion__slot_cursor__init(next);
     reading->chunk->next = next;
     next->n_chunks = cursor->n_chunks + 1;
     next->table = cursor->table;

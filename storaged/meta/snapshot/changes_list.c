@@ -426,21 +426,16 @@ int changes_list(struct meta_reader *reader,
                  const Gabion__ChangesRequest *request,
                  Gabion__ChangesReply **ret_reply)
 {
-    Gabion__ChangesReply *reply = malloc(sizeof *reply);
-    int rc = -EINVAL;
-
-    if (reply == nullptr) {
-        return -ENOMEM;
-    }
-    gabion__changes_reply__init(reply);
-    if (request->older > 0 &&
+    bool is_valid =
+        request->older > 0 &&
         (request->older < request->newer ||
          (request->older == request->newer &&
           request->scope == GABION__CHANGE_SCOPE__SCOPE_ALL_LOCKS)) &&
         request->newer <= INT64_MAX && request->limit > 0 &&
         (unsigned)request->scope <= GABION__CHANGE_SCOPE__SCOPE_SET_ATTRS &&
-        request->slots.len == sizeof(struct slot_set)) {
-        rc = meta_reader_run(reader, fill_page, nullptr, request, reply);
-    }
-    return meta_reader_finish(rc, &reply->base, &reply->error, ret_reply);
+        request->slots.len == sizeof(struct slot_set);
+
+    return meta_reader_answer(reader, 0, is_valid ? fill_page : nullptr,
+                              nullptr, request,
+                              &gabion__changes_reply__descriptor, ret_reply);
 }

@@ -1,6 +1,5 @@
 /* The names of inodes in a snapshot. An inode has one name in its `parent`, and
  * rows of `link` for the others (storaged/meta/usage/rows/parents.h). */
-#include <stdlib.h>
 
 #include "common/sorted.h"
 #include "proto/wire.h"
@@ -137,17 +136,11 @@ int changes_locate(struct meta_reader *reader,
                    const Gabion__LocateRequest *request,
                    Gabion__LocateReply **ret_reply)
 {
-    Gabion__LocateReply *reply = malloc(sizeof *reply);
-    int rc = -EINVAL;
+    bool is_valid =
+        request->snapshot != 0 && request->n_ino <= QUERIES_MAX &&
+        (request->n_parent == 0 || request->n_parent == request->n_ino);
 
-    if (reply == nullptr) {
-        return -ENOMEM;
-    }
-    gabion__locate_reply__init(reply);
-    if (request->snapshot != 0 && request->n_ino <= QUERIES_MAX &&
-        (request->n_parent == 0 || request->n_parent == request->n_ino)) {
-        rc = meta_reader_run_in(reader, request->snapshot, fill_locations,
-                                nullptr, request, reply);
-    }
-    return meta_reader_finish(rc, &reply->base, &reply->error, ret_reply);
+    return meta_reader_answer(
+        reader, request->snapshot, is_valid ? fill_locations : nullptr, nullptr,
+        request, &gabion__locate_reply__descriptor, ret_reply);
 }

@@ -152,17 +152,11 @@ int changes_ranges(struct meta_reader *reader,
                    const Gabion__ChangedRangesRequest *request,
                    Gabion__ChangedRangesReply **ret_reply)
 {
-    Gabion__ChangedRangesReply *reply = malloc(sizeof *reply);
-    int rc = -EINVAL;
+    bool is_valid = request->older < request->newer &&
+                    request->offset <= INT64_MAX && request->limit > 0 &&
+                    request->limit <= INSPECT_EXTENTS_MAX;
 
-    if (reply == nullptr) {
-        return -ENOMEM;
-    }
-    gabion__changed_ranges_reply__init(reply);
-    if (request->older < request->newer && request->offset <= INT64_MAX &&
-        request->limit > 0 && request->limit <= INSPECT_EXTENTS_MAX) {
-        rc = meta_reader_run_in(reader, request->newer, fill_ranges, nullptr,
-                                request, reply);
-    }
-    return meta_reader_finish(rc, &reply->base, &reply->error, ret_reply);
+    return meta_reader_answer(
+        reader, request->newer, is_valid ? fill_ranges : nullptr, nullptr,
+        request, &gabion__changed_ranges_reply__descriptor, ret_reply);
 }

@@ -342,15 +342,8 @@ static int run(struct meta_reader *reader,
                const struct query *query,
                Gabion__ReadTrashReply **ret_reply)
 {
-    Gabion__ReadTrashReply *reply = malloc(sizeof *reply);
-    int rc;
-
-    if (reply == nullptr) {
-        return -ENOMEM;
-    }
-    gabion__read_trash_reply__init(reply);
-    rc = meta_reader_run(reader, fill, nullptr, query, reply);
-    return meta_reader_finish(rc, &reply->base, &reply->error, ret_reply);
+    return meta_reader_answer(reader, 0, fill, nullptr, query,
+                              &gabion__read_trash_reply__descriptor, ret_reply);
 }
 
 int trash_read(struct meta_reader *reader,

@@ -8,6 +8,7 @@
 
 #include "common/array.h"
 #include "proto/stubs.pb-c.h"
+#include "proto/wire.h"
 #include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/meta/shard/meta_reply.h"
 #include "storaged/meta/txn/txn_internal.h"
@@ -346,7 +347,7 @@ int txn_coordinator_start(struct txn_coordinator *c,
         has_stated(ops, was_refused == ERR_CROSS_SHARD ? 1 : n_ops);
     request.n_op = client_op->is_stated ? n_ops : 1;
     request.op = ops;
-    client_op->request = meta_reply_copy(&request.base);
+    client_op->request = wire_clone(&request.base);
     if (client_op->request == nullptr) {
         free(client_op);
         return -ENOMEM;

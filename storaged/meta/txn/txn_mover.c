@@ -4,6 +4,7 @@
 
 #include "cluster/meta/object_info.h"
 #include "proto/stubs.pb-c.h"
+#include "proto/wire.h"
 #include "storaged/meta/shard/meta_reply.h"
 #include "storaged/meta/slots/slot_export.h"
 #include "storaged/meta/txn/txn_internal.h"
@@ -225,7 +226,7 @@ static void was_read(struct txn_coordinator *c, const Gabion__TxnReply *reply)
         return;
     }
     gabion__txn_reply__free_unpacked(mover->read, nullptr);
-    mover->read = meta_reply_copy(&reply->base);
+    mover->read = wire_clone(&reply->base);
     if (mover->read != nullptr) {
         take_read(c);
     }
@@ -255,7 +256,7 @@ static void was_applied(struct txn_coordinator *c,
         mover->is_recalled = true;
     } else if (result->cursor != nullptr) {
         gabion__slot_cursor__free_unpacked(mover->cursor, nullptr);
-        mover->cursor = meta_reply_copy(&result->cursor->base);
+        mover->cursor = wire_clone(&result->cursor->base);
         take_cursor(c);
         return;
     }

@@ -41,6 +41,7 @@
 #include <sys/param.h>
 
 #include "common/state_machine.h"
+#include "proto/wire.h"
 #include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/meta/shard/meta_reply.h"
 #include "storaged/meta/txn/txn_internal.h"
@@ -450,7 +451,7 @@ static bool keep_attrs(struct txn *txn, const Gabion__OpResult *result)
         }
         if (j == txn->n_attrs && place >= 1 && place <= TXN_RESULTS_MAX) {
             assert(j < TXN_RESULTS_MAX);
-            txn->attrs[j] = meta_reply_copy(&result->attr[i]->base);
+            txn->attrs[j] = wire_clone(&result->attr[i]->base);
             if (txn->attrs[j] == nullptr) {
                 return false;
             }

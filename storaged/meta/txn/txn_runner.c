@@ -14,6 +14,7 @@
 #include "common/thread/lock_guard.h"
 #include "common/thread/worker.h"
 #include "proto/services.pb-c.h"
+#include "proto/wire.h"
 #include "storaged/meta/session/lease_rules.h"
 #include "storaged/meta/shard/meta_reply.h"
 #include "storaged/meta/txn/txn_coordinator.h"
@@ -279,7 +280,7 @@ static void job_done(struct txn_job *job, const Gabion__TxnReply *reply)
 {
     struct call *call = CONTAINER_OF(job, struct call, job);
 
-    call->reply = meta_reply_copy(&reply->base);
+    call->reply = wire_clone(&reply->base);
     if (call->reply == nullptr) {
         call_end(call, -ENOMEM, nullptr);
         return;
@@ -312,7 +313,7 @@ static void host_call(void *context,
     }
     call->shard = shard;
     call->tag = tag;
-    call->request = meta_reply_copy(&request->base);
+    call->request = wire_clone(&request->base);
     if (call->request == nullptr) {
         free(call);
         return;

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
+#include "proto/wire.h"
 #include "storaged/meta/shard/meta_reply.h"
 #include "storaged/raft/log/raft_types.h"
 
@@ -86,8 +87,7 @@ static int add_ordered(struct txn_steps *steps,
                        const struct txn_plan *plan,
                        const Gabion__TxnInode *insert)
 {
-    steps->insert =
-        insert != nullptr ? meta_reply_copy(&insert->base) : nullptr;
+    steps->insert = insert != nullptr ? wire_clone(&insert->base) : nullptr;
     if (plan->insert != 0 && steps->insert == nullptr) {
         return insert != nullptr ? -ENOMEM : -EPROTO;
     }

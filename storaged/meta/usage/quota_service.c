@@ -90,7 +90,7 @@ static int load_locked(struct quota_service *service)
     if (term == 0 || (term == service->term && !service->is_outdated)) {
         return term == 0 ? -EREMCHG : 0;
     }
-    list = meta_reply_copy(&empty.base);
+    list = wire_clone(&empty.base);
     if (list == nullptr) {
         return -ENOMEM;
     }
@@ -424,7 +424,7 @@ static Gabion__ListQuotasReply *figures_locked(struct quota_service *service)
     }
     figures.largest = pointers;
     figures.n_largest = service->n_largest;
-    return meta_reply_copy(&figures.base);
+    return wire_clone(&figures.base);
 }
 
 Gabion__ListQuotasReply *quota_service_figures(struct quota_service *service)

@@ -35,6 +35,7 @@
 #include <string.h>
 
 #include "cluster/validate/validate.h"
+#include "common/bisect.h"
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/rpc/rpc_distance.h"
@@ -249,29 +250,11 @@ static size_t find_voter(const struct read_request *request, uint32_t node)
     return i;
 }
 
-/* The first place in node->groups with `group` or a higher one. */
-static size_t find_place(const struct node *node, uint32_t group)
-{
-    size_t low = 0;
-    size_t high = node->n_groups;
-
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-
-        if (node->groups[middle] < group) {
-            low = middle + 1;
-        } else {
-            high = middle;
-        }
-    }
-    return low;
-}
-
 static bool has_group(const struct node *node,
                       uint32_t group,
                       size_t *ret_place)
 {
-    *ret_place = find_place(node, group);
+    *ret_place = BISECT(0, node->n_groups, i, node->groups[i] < group);
     return *ret_place < node->n_groups && node->groups[*ret_place] == group;
 }
 

@@ -12,6 +12,7 @@
 #include "common/err.h"
 #include "common/feature.h"
 #include "proto/services.pb-c.h"
+#include "proto/wire.h"
 #include "storaged/meta/apply/apply.h"
 #include "storaged/meta/check/meta_check.h"
 #include "storaged/meta/query/meta_read_names.h"
@@ -108,7 +109,7 @@ static Gabion__OpResult *new_result(int error)
     Gabion__OpResult result = GABION__OP_RESULT__INIT;
 
     result.error = error;
-    return meta_reply_copy(&result.base);
+    return wire_clone(&result.base);
 }
 
 /* An entry of its own. */
@@ -127,7 +128,7 @@ static Gabion__OpResult *apply(Gabion__Op *op)
     rc = rc != 0 ? rc : meta_db_commit(service.db);
     assert(rc == 0);
     shares_sim_commit(op);
-    result = meta_reply_copy(&results.results[0]->base);
+    result = wire_clone(&results.results[0]->base);
     apply_results_free(&results);
     return result;
 }

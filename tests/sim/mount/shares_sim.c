@@ -5,6 +5,7 @@
 
 #include "cluster/meta/ino.h"
 #include "common/clock.h"
+#include "proto/wire.h"
 #include "storaged/meta/session/lease_rules.h"
 #include "storaged/meta/shard/meta_reply.h"
 #include "tests/sim/mount/shards_sim.h"
@@ -144,7 +145,7 @@ int shares_sim_renew(const Gabion__RenewSharesRequest *request,
         reply.is_all = recalled.is_all;
         reply.ino = recalled.inos;
         reply.n_ino = recalled.n_inos;
-        *ret_reply = meta_reply_copy(&reply.base);
+        *ret_reply = wire_clone(&reply.base);
     }
     return rc;
 }

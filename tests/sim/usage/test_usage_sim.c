@@ -8,6 +8,7 @@
 
 #include <check.h>
 
+#include "proto/wire.h"
 #include "storaged/convert/name_pass.h"
 #include "storaged/meta/check/meta_check_internal.h"
 #include "storaged/meta/shard/meta_reply.h"
@@ -54,7 +55,7 @@ static int host_change(void *context, uint32_t shard, Gabion__ChangeUsage *op)
     rc = fate == 1 ? -ETIMEDOUT : world_apply(shard, CHANGE, op);
     if (fate == 1 || fate == 2) {
         release_late(shard);
-        late[shard] = meta_reply_copy(&op->base);
+        late[shard] = wire_clone(&op->base);
     }
     return fate == 3 ? -ETIMEDOUT : rc;
 }
@@ -70,7 +71,7 @@ static Gabion__UsageReply *query(const struct meta_fixture *f,
     if (meta_db_feature_level(f->db) < FEATURE_LEVEL_USAGE) {
         return nullptr;
     }
-    reply = meta_reply_copy(&empty.base);
+    reply = wire_clone(&empty.base);
     ck_assert_int_eq(usage_read(f->reader, usage_read_totals,
                                 &(struct usage_exchange){ request, reply }),
                      0);

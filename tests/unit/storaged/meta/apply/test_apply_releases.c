@@ -20,6 +20,7 @@
 #include "cluster/meta/trash_key.h"
 #include "common/checksum.h"
 #include "common/mix64.h"
+#include "proto/wire.h"
 #include "storaged/meta/apply/apply.h"
 #include "storaged/meta/check/meta_digest.h"
 #include "storaged/meta/db/meta_db_internal.h"
@@ -178,7 +179,7 @@ static void on_call(void *context,
 {
     ck_assert(shard == request->shard && w.n_calls < CALLS_MAX);
     w.calls[w.n_calls++] =
-        (struct call){ context, tag, meta_reply_copy(&request->base) };
+        (struct call){ context, tag, wire_clone(&request->base) };
 }
 
 static void on_answer(void *,
@@ -237,7 +238,7 @@ static Gabion__TxnReply *serve(const Gabion__TxnRequest *request)
     applied.result = results.results[0];
     applied.more = results.results + 1;
     applied.n_more = request->n_more;
-    reply = meta_reply_copy(&applied.base);
+    reply = wire_clone(&applied.base);
     apply_results_free(&results);
     return reply;
 }
@@ -373,7 +374,7 @@ static void submit(Gabion__Op__BodyCase which,
         send_request();
     }
     op.session = w.n_ops > 0 ? w.request[0]->session : op.session;
-    w.request[w.n_ops++] = meta_reply_copy(&op.base);
+    w.request[w.n_ops++] = wire_clone(&op.base);
     if (op.cross_shard == nullptr || w.n_ops == REQUEST_MAX) {
         send_request();
     }

@@ -4,6 +4,7 @@
 
 #include "common/clock.h"
 #include "proto/services.pb-c.h"
+#include "proto/wire.h"
 #include "storaged/meta/service/recall_channel.h"
 #include "storaged/meta/shard/meta_reply.h"
 #include "tests/run_suite.h"
@@ -33,7 +34,7 @@ void __wrap_rpc_reply(struct rpc_request *rpc,
 {
     ck_assert(rpc->reply == nullptr && payload == nullptr &&
               offset + size == 0);
-    rpc->reply = meta_reply_copy(reply);
+    rpc->reply = wire_clone(reply);
 }
 
 const ProtobufCMessage *__wrap_rpc_request_message(

@@ -6,6 +6,7 @@
 
 #include <check.h>
 
+#include "proto/wire.h"
 #include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/meta/shard/meta_reply.h"
 #include "storaged/meta/txn/txn_coordinator.h"
@@ -47,7 +48,7 @@ static int list_committed_batch(void *, struct txn_records *ret_records)
     parts.n_ops = N_OPS;
     record->number = 1;
     record->state = META_TXN_COMMITTED;
-    record->parts = meta_reply_copy(&parts.base);
+    record->parts = wire_clone(&parts.base);
     *ret_records = (struct txn_records){ .txns = record, .n_txns = 1 };
     return 0;
 }

@@ -3,6 +3,7 @@
 #include <check.h>
 
 #include "common/mix64.h"
+#include "proto/wire.h"
 #include "storaged/meta/shard/meta_reply.h"
 #include "storaged/meta/usage/quota_ledger.h"
 #include "tests/run_suite.h"
@@ -35,8 +36,7 @@ static void load(uint64_t limit)
     quota.bytes_max = limit;
     list.quota = &(Gabion__Quota *){ &quota };
     list.n_quota = 1;
-    ck_assert_int_eq(quota_ledger_load(&ledger, meta_reply_copy(&list.base)),
-                     0);
+    ck_assert_int_eq(quota_ledger_load(&ledger, wire_clone(&list.base)), 0);
 }
 
 static void setup(void)
