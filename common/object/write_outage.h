@@ -17,7 +17,8 @@
  *   the caller returns to the hot tier;
  * - fail with -ENOSPC if the return of all unreachable nodes would not help.
  *   If either that or free space would, they do so once the number is steady,
- *   unless the objio `is_hard` and a node is unreachable;
+ *   unless the objio `is_hard` and the policy needs the unreachable nodes, or
+ *   they would suffice for it;
  * - otherwise wait until their timeout. Once one has done so in vain, later
  *   ones fail at once with -EHOSTUNREACH, unless the objio `is_hard`.
  *
