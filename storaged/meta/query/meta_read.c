@@ -396,9 +396,10 @@ int meta_read_dir(struct meta_reader *reader,
 {
     bool is_valid = request->limit > 0 && request->limit <= READ_DIR_MAX;
 
-    return meta_reader_answer(reader, request->snapshot,
-                              is_valid ? fill_dir : nullptr, check_dir, request,
-                              &gabion__read_dir_reply__descriptor, ret_reply);
+    return meta_reader_answer(
+        reader, request->snapshot,
+        (struct reader_steps){ is_valid ? fill_dir : nullptr, check_dir },
+        request, &gabion__read_dir_reply__descriptor, ret_reply);
 }
 
 static int fill_link(struct meta_reader *reader,
@@ -436,7 +437,8 @@ int meta_read_link(struct meta_reader *reader,
                    const Gabion__ReadLinkRequest *request,
                    Gabion__ReadLinkReply **ret_reply)
 {
-    return meta_reader_answer(reader, request->snapshot, fill_link, check_link,
+    return meta_reader_answer(reader, request->snapshot,
+                              (struct reader_steps){ fill_link, check_link },
                               request, &gabion__read_link_reply__descriptor,
                               ret_reply);
 }

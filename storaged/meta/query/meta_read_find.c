@@ -271,9 +271,9 @@ int meta_read_find_names(struct meta_reader *reader,
                          const Gabion__FindNamesRequest *request,
                          Gabion__FindNamesReply **ret_reply)
 {
-    return meta_reader_answer(reader, request->snapshot, fill_names, nullptr,
-                              request, &gabion__find_names_reply__descriptor,
-                              ret_reply);
+    return meta_reader_answer(
+        reader, request->snapshot, (struct reader_steps){ fill_names, nullptr },
+        request, &gabion__find_names_reply__descriptor, ret_reply);
 }
 
 /* ------------------------------------------------------------- directories */

@@ -224,13 +224,16 @@ MUST_CHECK int meta_reader_run_in(struct meta_reader *reader,
                                   const void *request,
                                   void *reply);
 
+struct reader_steps {
+    reader_body body; /* NULL: the request is invalid */
+    reader_body check;
+};
+
 /* Make a reply of `type` with meta_reader_run_in(), and end the read with
- * meta_reader_finish(). `body` is NULL for an invalid request, whose reply has
- * the error EINVAL. */
+ * meta_reader_finish(). An invalid request has the error EINVAL. */
 MUST_CHECK int meta_reader_answer(struct meta_reader *reader,
                                   uint64_t snapshot,
-                                  reader_body body,
-                                  reader_body check,
+                                  struct reader_steps steps,
                                   const void *request,
                                   const ProtobufCMessageDescriptor *type,
                                   void *ret_reply);

@@ -285,10 +285,10 @@ static int read_layout(struct meta_reader *reader,
 {
     bool is_valid = request->limit > 0 && request->limit <= LAYOUT_MAX;
 
-    return meta_reader_answer(reader, request->snapshot,
-                              is_valid ? fill_layout : nullptr, check_layout,
-                              request, &gabion__get_layout_reply__descriptor,
-                              ret_reply);
+    return meta_reader_answer(
+        reader, request->snapshot,
+        (struct reader_steps){ is_valid ? fill_layout : nullptr, check_layout },
+        request, &gabion__get_layout_reply__descriptor, ret_reply);
 }
 
 /* Add the layout of another file, if it is short and readable. Returns its size

@@ -195,7 +195,7 @@ int meta_read_history(struct meta_reader *reader,
                       const Gabion__ReadHistoryRequest *request,
                       Gabion__ReadHistoryReply **ret_reply)
 {
-    return meta_reader_answer(reader, 0, fill_history, nullptr, request,
-                              &gabion__read_history_reply__descriptor,
-                              ret_reply);
+    return meta_reader_answer(
+        reader, 0, (struct reader_steps){ fill_history, nullptr }, request,
+        &gabion__read_history_reply__descriptor, ret_reply);
 }

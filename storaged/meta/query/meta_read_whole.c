@@ -318,9 +318,10 @@ int meta_read_inspect(struct meta_reader *reader,
                       const Gabion__InspectRequest *request,
                       Gabion__InspectReply **ret_reply)
 {
-    return meta_reader_answer(reader, request->snapshot, fill_inspect,
-                              check_inspect, request,
-                              &gabion__inspect_reply__descriptor, ret_reply);
+    return meta_reader_answer(
+        reader, request->snapshot,
+        (struct reader_steps){ fill_inspect, check_inspect }, request,
+        &gabion__inspect_reply__descriptor, ret_reply);
 }
 
 /* -------------------------------------------------------------- ListByName */
@@ -448,7 +449,8 @@ int meta_read_list_by_name(struct meta_reader *reader,
                            const Gabion__ListByNameRequest *request,
                            Gabion__ListByNameReply **ret_reply)
 {
-    return meta_reader_answer(reader, request->snapshot, fill_list, check_list,
+    return meta_reader_answer(reader, request->snapshot,
+                              (struct reader_steps){ fill_list, check_list },
                               request, &gabion__list_by_name_reply__descriptor,
                               ret_reply);
 }

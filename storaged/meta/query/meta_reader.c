@@ -566,8 +566,7 @@ int meta_reader_finish(int rc,
 
 int meta_reader_answer(struct meta_reader *reader,
                        uint64_t snapshot,
-                       reader_body body,
-                       reader_body check,
+                       struct reader_steps steps,
                        const void *request,
                        const ProtobufCMessageDescriptor *type,
                        void *ret_reply)
@@ -581,8 +580,9 @@ int meta_reader_answer(struct meta_reader *reader,
     if (reply == nullptr) {
         return -ENOMEM;
     }
-    if (body != nullptr) {
-        rc = meta_reader_run_in(reader, snapshot, body, check, request, reply);
+    if (steps.body != nullptr) {
+        rc = meta_reader_run_in(reader, snapshot, steps.body, steps.check,
+                                request, reply);
     }
     return meta_reader_finish(
         rc, reply, (void *)((char *)reply + error->offset), ret_reply);

@@ -435,7 +435,8 @@ int changes_list(struct meta_reader *reader,
         (unsigned)request->scope <= GABION__CHANGE_SCOPE__SCOPE_SET_ATTRS &&
         request->slots.len == sizeof(struct slot_set);
 
-    return meta_reader_answer(reader, 0, is_valid ? fill_page : nullptr,
-                              nullptr, request,
-                              &gabion__changes_reply__descriptor, ret_reply);
+    return meta_reader_answer(
+        reader, 0,
+        (struct reader_steps){ is_valid ? fill_page : nullptr, nullptr },
+        request, &gabion__changes_reply__descriptor, ret_reply);
 }

@@ -141,6 +141,7 @@ int changes_locate(struct meta_reader *reader,
         (request->n_parent == 0 || request->n_parent == request->n_ino);
 
     return meta_reader_answer(
-        reader, request->snapshot, is_valid ? fill_locations : nullptr, nullptr,
+        reader, request->snapshot,
+        (struct reader_steps){ is_valid ? fill_locations : nullptr, nullptr },
         request, &gabion__locate_reply__descriptor, ret_reply);
 }

@@ -157,6 +157,7 @@ int changes_ranges(struct meta_reader *reader,
                     request->limit <= INSPECT_EXTENTS_MAX;
 
     return meta_reader_answer(
-        reader, request->newer, is_valid ? fill_ranges : nullptr, nullptr,
+        reader, request->newer,
+        (struct reader_steps){ is_valid ? fill_ranges : nullptr, nullptr },
         request, &gabion__changed_ranges_reply__descriptor, ret_reply);
 }

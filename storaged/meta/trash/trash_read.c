@@ -342,8 +342,9 @@ static int run(struct meta_reader *reader,
                const struct query *query,
                Gabion__ReadTrashReply **ret_reply)
 {
-    return meta_reader_answer(reader, 0, fill, nullptr, query,
-                              &gabion__read_trash_reply__descriptor, ret_reply);
+    return meta_reader_answer(reader, 0, (struct reader_steps){ fill, nullptr },
+                              query, &gabion__read_trash_reply__descriptor,
+                              ret_reply);
 }
 
 int trash_read(struct meta_reader *reader,

@@ -107,9 +107,12 @@ static struct place *find_place(uint64_t session,
 static Gabion__OpResult *new_result(int error)
 {
     Gabion__OpResult result = GABION__OP_RESULT__INIT;
+    Gabion__OpResult *copy;
 
     result.error = error;
-    return wire_clone(&result.base);
+    copy = wire_clone(&result.base);
+    assert(copy != nullptr);
+    return copy;
 }
 
 /* An entry of its own. */
