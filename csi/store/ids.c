@@ -1,6 +1,5 @@
 #include "csi/store/ids.h"
 
-#include <stdio.h>
 #include <string.h>
 
 #include "common/crypto/digest.h"
