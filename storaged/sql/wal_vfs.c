@@ -6,6 +6,7 @@
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "storaged/sql/vfs_shim.h"
@@ -260,14 +261,24 @@ static int sync_and_forget(const char *path)
     return code;
 }
 
-/* Preallocate the log. A failure only makes syncs slower. */
-static void lengthen(const struct wal_file *wal)
+/* Preallocate the log. A failure only makes syncs slower.
+ *
+ * The reserve of a small disk has no room for the tables that an upgrade adds
+ * to each shard. They get most of the log's space, which early checkpoints
+ * leave unused on such a disk. */
+static void lengthen(const struct wal_file *wal, const char *path)
 {
+    constexpr unsigned short_size = WAL_VFS_SIZE / 4;
     sqlite3_file *disk = wal->shim.disk;
     sqlite3_int64 size = 0;
+    struct statvfs space;
 
     if (disk->pMethods->xFileSize(disk, &size) == SQLITE_OK) {
-        (void)write_zeros(wal, size, WAL_VFS_SIZE);
+        bool is_short = statvfs(path, &space) == 0 &&
+                        space.f_bavail * space.f_frsize + (uint64_t)size <
+                            2 * WAL_VFS_SIZE - short_size;
+
+        (void)write_zeros(wal, size, is_short ? short_size : WAL_VFS_SIZE);
     }
     (void)disk->pMethods->xSync(disk, SQLITE_SYNC_NORMAL);
 }
@@ -292,7 +303,7 @@ static int open_disk(struct wal_file *wal,
         return code;
     }
     if (wal->is_durable) {
-        lengthen(wal);
+        lengthen(wal, path);
     }
     return SQLITE_OK;
 }

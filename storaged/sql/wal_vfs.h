@@ -30,6 +30,7 @@ const char *wal_vfs_name(void);
  *
  * The log is extended to WAL_VFS_SIZE when it is opened, so syncs need not
  * record a new file size as long as checkpoints keep the log below that size.
+ * On a nearly full disk it is extended to a quarter of that.
  * A checkpoint that would truncate it overwrites it with zeros instead.
  * Its content is also synced and reread from the disk on opening: after a
  * failed sync, or a process exit between write and sync, the page cache shows
