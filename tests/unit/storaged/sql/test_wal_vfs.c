@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -26,7 +27,17 @@ static struct {
     unsigned syncs;       /* of logs */
     int fail;             /* what writes to logs answer, if not SQLITE_OK */
     sqlite3_int64 fail_from; /* writes at or behind fail; 0: none */
+    bool is_nearly_full;
 } disk;
+
+/* Replaces the C library's function. */
+/* NOLINTNEXTLINE(readability-inconsistent-declaration-parameter-name) */
+int statvfs(const char *, struct statvfs *ret_space)
+{
+    *ret_space = (struct statvfs){ .f_frsize = 1 << 20,
+                                   .f_bavail = disk.is_nearly_full ? 19 : 999 };
+    return 0;
+}
 
 static int watch_write(sqlite3_file *file,
                        const void *bytes,
@@ -303,6 +314,20 @@ START_TEST(a_log_that_cannot_be_long_is_used_all_the_same)
 }
 END_TEST
 
+START_TEST(a_log_leaves_room_on_a_nearly_full_disk_until_there_is_more)
+{
+    disk.is_nearly_full = true;
+    open_durable();
+    touch_pages(3);
+    ck_assert_int_ge(log_size(), WAL_VFS_SIZE / 4);
+    ck_assert_int_lt(log_size(), WAL_VFS_SIZE / 2);
+    disk.is_nearly_full = false;
+    open_durable();
+    ck_assert_int_eq(number(writer, "SELECT sum(length(v)) FROM t"), 10 * 3003);
+    ck_assert_int_ge(log_size(), WAL_VFS_SIZE);
+}
+END_TEST
+
 /* Rollbacks, transactions larger than the cache (frames are written before the
  * commit, read again and written over), logs that start over. */
 static void random_work(unsigned seed, unsigned steps, void (*after)(int64_t))
@@ -411,6 +436,8 @@ int main(void)
         a_durable_transaction_is_one_write_and_one_sync_of_a_file_that_stays);
     tcase_add_test(tcase, a_durable_log_starts_over_at_its_beginning);
     tcase_add_test(tcase, a_log_that_cannot_be_long_is_used_all_the_same);
+    tcase_add_test(tcase,
+                   a_log_leaves_room_on_a_nearly_full_disk_until_there_is_more);
     tcase_add_loop_test(tcase, a_commit_outlives_its_process, 0, 2);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
