@@ -201,7 +201,9 @@ static void call_done(struct rpc_call *rpc)
 
     if (rc == 0) {
         reply = (Gabion__TxnReply *)rpc_call_take_reply(rpc);
-        is_lost = reply->error == EREMCHG;
+        /* A node that has missed the upgrade rejects the requests that it does
+         * not know, although it does not lead. */
+        is_lost = reply->error == EREMCHG || reply->error == EINVAL;
         leader = reply->leader;
     }
     rpc_call_clear(rpc);
