@@ -6,8 +6,11 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "cluster/calls/cluster_client.h"
+#include "cluster/calls/routes.h"
 #include "cluster/health/health.h"
 #include "cluster/health/key_status.h"
+#include "cluster/map/level_floor.h"
 #include "cluster/map/link_faults.h"
 #include "common/clock.h"
 #include "common/object/policy.h"
@@ -20,6 +23,8 @@ constexpr unsigned MEMBERS_MAX = 15; /* of a group */
  * reply has arrived for STALL_MS. */
 constexpr unsigned BATCH_QUERIES = 256;
 constexpr int STALL_MS = 250;
+
+constexpr int PROBE_MS = 1000;
 
 /* One RPC and the place for its result. */
 struct query {
@@ -303,6 +308,50 @@ static int query_all(struct rpc_client *rpc,
     return rc;
 }
 
+/* Only a node of an older release hands out a map below the floor. Version 1 is
+ * cluster.conf, which shows no level. */
+static bool is_old_node(struct rpc_client *rpc,
+                        const struct cluster_map *map,
+                        const struct cluster_node *node)
+{
+    Gabion__GetMapReply *reply = nullptr;
+    bool is_old =
+        CALL_GET_MAP(TO_NODE(rpc, map->id, node, PROBE_MS), &reply,
+                     .protocol = CLUSTER_PROTOCOL, .follows_slots = true,
+                     .feature_level = FEATURE_LEVEL_MAX) == 0 &&
+        reply->map != nullptr && reply->map->version > 1 &&
+        reply->map->feature_level < FEATURE_LEVEL_FLOOR;
+
+    gabion__get_map_reply__free_unpacked(reply, nullptr);
+    return is_old;
+}
+
+/* The replicas of a node that has missed the upgrade never catch up. */
+static void explain_old_replicas(struct rpc_client *rpc,
+                                 struct cluster_status *status)
+{
+    bool is_probed[PLACEMENT_NODES_MAX] = { false };
+    bool is_old[PLACEMENT_NODES_MAX] = { false };
+    const struct cluster_map *map = status->map;
+
+    for (size_t i = 0; i < status->n_shards; i++) {
+        for (size_t j = 0; j < status->shards[i].n_replicas; j++) {
+            struct replica_status *replica = &status->shards[i].replicas[j];
+            ptrdiff_t n = cluster_map_node(map, replica->node) - map->nodes;
+
+            if (!replica->up && status->nodes[n].up && !is_probed[n]) {
+                is_probed[n] = true;
+                is_old[n] = is_old_node(rpc, map, &map->nodes[n]);
+            }
+            if (!replica->up && is_old[n]) {
+                errmsg_set(&replica->failure,
+                           "older than release " LEVEL_FLOOR_RELEASE
+                           ", upgrade it");
+            }
+        }
+    }
+}
+
 /* ---------------------------------------------------------------- interface */
 
 struct policy_list status_list_policies(const struct cluster_status *status)
@@ -397,6 +446,9 @@ int status_query(struct rpc_client *rpc,
         link_faults_get(rpc, LINK_FAULTS_MAX, status.own_faults);
     }
     health_assess(&status);
+    if (map->feature_level == FEATURE_LEVEL_FLOOR) {
+        explain_old_replicas(rpc, &status);
+    }
     *ret_status = status;
     return 0;
 
