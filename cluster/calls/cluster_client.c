@@ -236,8 +236,13 @@ static int take_result(const struct cluster_query *query,
         const char *seed = seed_at(query, batch->first + i);
 
         if (is_transient(rc) && call->rc == 0) {
-            rc = decode_reply((const Gabion__GetMapReply *)call->reply, seed,
-                              ret_map, msg);
+            const Gabion__GetMapReply *reply = (const void *)call->reply;
+
+            /* The upgrade has begun, whatever an old node says. */
+            if (!batch->is_upgrading || reply->map == nullptr ||
+                reply->map->feature_level >= FEATURE_LEVEL_FLOOR) {
+                rc = decode_reply(reply, seed, ret_map, msg);
+            }
             batch->has_reply = true;
             batch->is_upgrading |= rc == -ETIMEDOUT;
         } else if (is_transient(rc) && call->rc != -ECANCELED) {

@@ -105,14 +105,31 @@ START_TEST(hung_seeds_alone_are_unreachable)
 }
 END_TEST
 
-/* A node of release 0.5.0. The context is its map. */
+/* A node of release 0.5.0, whose map is the context. Without one, an upgraded
+ * node that has yet to migrate. */
 static void serve_old_map(struct rpc_request *rpc, void *context)
 {
     Gabion__GetMapReply reply;
 
     gabion__get_map_reply__init(&reply);
     reply.map = context;
+    reply.error = context == nullptr ? ETIMEDOUT : 0;
     rpc_reply(rpc, &reply.base, nullptr, 0, 0);
+}
+
+static struct rpc_server *serve_seed(size_t index,
+                                     const struct rpc_binding *binding)
+{
+    struct rpc_server *server;
+
+    ck_assert_int_eq(
+        rpc_server_new(&(struct rpc_guard){ .listen = "127.0.0.1:0" }, binding,
+                       1, 1, &server, nullptr),
+        0);
+    ck_assert_int_eq(rpc_server_start(server), 0);
+    (void)snprintf(addresses[index], sizeof addresses[index], "127.0.0.1:%d",
+                   rpc_server_port(server));
+    return server;
 }
 
 START_TEST(an_older_node_is_reported_unless_another_has_the_map)
@@ -121,19 +138,24 @@ START_TEST(an_older_node_is_reported_unless_another_has_the_map)
     Gabion__ClusterMap *old = cluster_map_encode(map);
     const struct rpc_binding binding = { &rpc_cluster_get_map, serve_old_map,
                                          old };
+    const struct rpc_binding upgrading = { &rpc_cluster_get_map, serve_old_map,
+                                           nullptr };
     struct rpc_server *server;
+    struct rpc_server *other;
     struct errmsg msg = { "" };
 
     old->feature_level = FEATURE_LEVEL_FLOOR - 1;
-    ck_assert_int_eq(
-        rpc_server_new(&(struct rpc_guard){ .listen = "127.0.0.1:0" }, &binding,
-                       1, 1, &server, &msg),
-        0);
-    ck_assert_int_eq(rpc_server_start(server), 0);
-    (void)snprintf(addresses[0], sizeof addresses[0], "127.0.0.1:%d",
-                   rpc_server_port(server));
+    server = serve_seed(0, &binding);
     ck_assert_int_eq(get_map(2, 0, PATIENCE_MS, &msg), -EPROTONOSUPPORT);
     ck_assert_ptr_nonnull(strstr(msg.text, "older than release 0.6.0"));
+    other = serve_seed(1, &upgrading);
+    seeds[0] = addresses[1];
+    seeds[1] = addresses[0];
+    ck_assert_int_eq(get_map(2, 0, 2000, &msg), -ETIMEDOUT);
+    ck_assert_ptr_null(strstr(msg.text, "older than release"));
+    rpc_server_stop(other, 0);
+    rpc_server_free(other);
+    seeds[0] = addresses[0];
     seeds[1] = world.addresses[1];
     ck_assert_msg(get_map(2, 0, PATIENCE_MS, &msg) == 0, "%s", msg.text);
     rpc_server_stop(server, 0);
