@@ -13,6 +13,11 @@
 
 constexpr int MAP_TIMEOUT_MS = 4000;
 
+/* Failures to connect that a retry does not cure. They have the exit status of
+ * an unreachable cluster, but not its code. */
+constexpr int ERR_IDENTITY = EBADE;
+constexpr int ERR_RELEASE = ENOPROTOOPT;
+
 const struct tree_command *tree_command_find(const struct tree_group *group,
                                              const char *word,
                                              struct errmsg *msg)
@@ -91,16 +96,20 @@ int tree_call_connect(const struct tree_call *call,
                                    .n_seeds = call->n_seeds };
     struct errmsg why = { "" };
     int rc = cluster_client_new(call->identity, ret_rpc, &why);
+    bool has_identity = rc == 0;
 
     if (rc == 0) {
         query.deadline_ms = clock_mono_ms() + MAP_TIMEOUT_MS;
         rc = cluster_client_get_map(*ret_rpc, &query, ret_map, &why);
     }
-    if (rc != 0) {
-        errmsg_set(msg, "%s", why.text[0] != '\0' ? why.text : err_text(rc));
-        return -EHOSTUNREACH;
+    if (rc == 0) {
+        return 0;
     }
-    return 0;
+    errmsg_set(msg, "%s", why.text[0] != '\0' ? why.text : err_text(rc));
+    if (!has_identity || rc == -EACCES || rc == -EPERM) {
+        return -ERR_IDENTITY;
+    }
+    return rc == -EPROTONOSUPPORT ? -ERR_RELEASE : -EHOSTUNREACH;
 }
 
 int tree_call_fail(const struct tree_call *call,
@@ -119,6 +128,9 @@ int tree_call_fail(const struct tree_call *call,
     } else if (rc == -EHOSTUNREACH || rc == -ETIMEDOUT) {
         status = TREE_EXIT_CRITICAL;
         rc = -EHOSTUNREACH;
+    } else if (rc == -ERR_IDENTITY || rc == -ERR_RELEASE) {
+        status = TREE_EXIT_CRITICAL;
+        rc = rc == -ERR_IDENTITY ? -EACCES : -EIO;
     } else if (rc == -EINVAL) {
         rc = -EIO;
     }

@@ -146,7 +146,7 @@ FILE *tree_call_progress_file(const struct tree_call *call);
 
 /* Fetch the map from the seeds. The caller sets both results to NULL before,
  * and releases them even after a failure.
- * Errors: -EHOSTUNREACH, whose cause is described in `msg` */
+ * Errors, described in `msg`: -EHOSTUNREACH; others for tree_call_fail() */
 MUST_CHECK int tree_call_connect(const struct tree_call *call,
                                  struct rpc_client **ret_rpc,
                                  struct cluster_map **ret_map,

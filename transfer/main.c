@@ -85,9 +85,10 @@ static int run_on_cluster(command_fn *command, struct command_run *run)
     int rc = tree_call_connect(run->call, &run->cluster.rpc, &map, run->msg);
 
     if (rc == 0) {
-        rc = newest_map_await_level(run->cluster.rpc, &map);
+        rc = newest_map_await_level(run->cluster.rpc, &map) == 0
+                 ? run_with_map(command, run, map)
+                 : -EHOSTUNREACH;
     }
-    rc = rc == 0 ? run_with_map(command, run, map) : -EHOSTUNREACH;
     cluster_map_unref(map);
     rpc_client_free(run->cluster.rpc);
     return rc;

@@ -66,6 +66,7 @@ fails_with 1 too_few_nodes policy /files ec:16+8
 fails_with 1 too_few_nodes policy "$mnt/files" ec:16+8
 fails_with 3 usage quota set /files --bytes 0
 fails_with 3 usage quota --no-such-option
+fails_with 2 denied quota list --identity "$here/quotas.py"
 
 echo "system calls"
 python3 "$here/quotas.py" calls "$mnt"
