@@ -49,9 +49,9 @@ enum op_repeat {
 /* The failure of a deferred op that loses nothing: lost_reply_is_no_loss(). */
 enum op_excuse {
     EXCUSE_NONE,
-    EXCUSE_GONE,        /* the inode or xattr no longer exists */
-    EXCUSE_NAMED,       /* the inode has the name already */
-    EXCUSE_REMOVED,     /* the name is gone */
+    EXCUSE_GONE,    /* the inode or xattr no longer exists */
+    EXCUSE_NAMED,   /* the inode has the name already */
+    EXCUSE_REMOVED, /* the name is gone */
 };
 
 /* How a client treats an op that it has to send again. */

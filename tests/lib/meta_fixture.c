@@ -151,7 +151,8 @@ void meta_fixture_apply_batch(struct meta_fixture *f,
     ck_assert_int_eq(apply_entry(f->db, f->index, batch, &f->results), 0);
     ck_assert_int_eq(meta_db_commit(f->db), 0);
     ck_assert_uint_eq(f->results.n, batch->n_op);
-    if (meta_db_feature_level(f->db) != level && meta_reader_is_old(f->reader)) {
+    if (meta_db_feature_level(f->db) != level &&
+        meta_reader_is_old(f->reader)) {
         meta_reader_close(f->reader);
         ck_assert_int_eq(meta_reader_open(f->db, &f->reader), 0);
     }

@@ -4,7 +4,6 @@
 #include <check.h>
 
 #include "cluster/health/class_status.h"
-#include "common/feature.h"
 #include "common/object/policy.h"
 #include "ctl/status/change_check.h"
 #include "tests/lib/status_scene.h"
@@ -237,6 +236,7 @@ START_TEST(spilling_and_a_full_class_are_reported)
     CHECK_HAS(scene_print(SCENE_TEXT),
               "warning: the class ssd is full, so new data");
     ck_assert_uint_eq(count(scene_print(SCENE_JSON), "\"spilling\":true"), 1);
+    scene.map->strict_policy = true;
     scene.nodes[3].available = scene.nodes[4].available = 0;
     CHECK_HAS(scene_print(SCENE_TEXT),
               "at risk: some writes fail for lack of space");
@@ -255,19 +255,17 @@ START_TEST(a_class_can_take_writes_while_the_default_policy_cannot)
 }
 END_TEST
 
-START_TEST(writes_are_narrow_unless_the_level_or_the_setting_forbids_it)
+START_TEST(writes_are_narrow_unless_the_setting_forbids_it)
 {
     scene_open(6, 6, 0);
     scene_take_down(0);
-    scene.map->feature_level = FEATURE_LEVEL_NARROW;
     CHECK_LACKS(scene_print(SCENE_TEXT), "writes:");
     scene_take_down(1);
     CHECK_HAS(scene_print(SCENE_TEXT), "is stored with a narrower code");
     scene.nodes[2].available = scene.nodes[3].available = 0;
     CHECK_HAS(scene_print(SCENE_TEXT), "code: too few nodes have space");
     scene.map->strict_policy = _i == 0;
-    scene.map->feature_level -= _i == 1;
-    scene.nodes[4].available = _i == 2 ? 0 : SCENE_DISK_BYTES;
+    scene.nodes[4].available = _i == 1 ? 0 : SCENE_DISK_BYTES;
     CHECK_HAS(scene_print(SCENE_TEXT), "writes: file data cannot be stored");
 }
 END_TEST
@@ -283,9 +281,8 @@ int main(void)
     tcase_add_test(tcase, a_failed_host_hides_no_other_problem);
     tcase_add_test(tcase, each_class_has_its_space_and_tolerance);
     tcase_add_test(tcase, losses_count_by_the_table_of_the_class);
-    tcase_add_loop_test(
-        tcase, writes_are_narrow_unless_the_level_or_the_setting_forbids_it, 0,
-        3);
+    tcase_add_loop_test(tcase, writes_are_narrow_unless_the_setting_forbids_it,
+                        0, 2);
     tcase_add_test(tcase, blocks_on_a_slower_class_are_reported);
     tcase_add_test(tcase, the_margin_is_unknown_after_a_death_during_a_drain);
     tcase_add_test(tcase, every_absent_holder_of_misplaced_blocks_counts);

@@ -250,10 +250,15 @@ static void check_objects(void)
                        (long long)object->session, (long long)object->serial);
         ck_assert_int_eq(meta_fixture_query(&r.f, sql), (int64_t)live[i]);
     }
-    ck_assert_int_eq(meta_fixture_query(&r.f, "SELECT n_objects FROM counter"), (int64_t)n);
-    ck_assert_int_eq(meta_fixture_query(&r.f, "SELECT count(*) FROM object WHERE live = 0"), (int64_t)n_garbage);
-    ck_assert_int_eq(meta_fixture_query(&r.f, "SELECT n_inodes FROM counter"), (int64_t)n_living());
-    ck_assert_int_eq(meta_fixture_query(&r.f, "SELECT count(*) FROM session"), (int64_t)r.model->shards[0].n_sessions);
+    ck_assert_int_eq(meta_fixture_query(&r.f, "SELECT n_objects FROM counter"),
+                     (int64_t)n);
+    ck_assert_int_eq(
+        meta_fixture_query(&r.f, "SELECT count(*) FROM object WHERE live = 0"),
+        (int64_t)n_garbage);
+    ck_assert_int_eq(meta_fixture_query(&r.f, "SELECT n_inodes FROM counter"),
+                     (int64_t)n_living());
+    ck_assert_int_eq(meta_fixture_query(&r.f, "SELECT count(*) FROM session"),
+                     (int64_t)r.model->shards[0].n_sessions);
     ck_assert_int_eq(meta_fixture_query(&r.f, "SELECT count(*) FROM object"),
                      (int64_t)n);
 }

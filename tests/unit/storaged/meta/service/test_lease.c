@@ -259,9 +259,11 @@ static struct mount open_for_recalls(void)
 
     op_open(&box);
     box.body.open.takes_shares = true;
-    ck_assert_int_eq(metadata_world_submit(&world, 0, &box.op, &mount.session), 0);
+    ck_assert_int_eq(metadata_world_submit(&world, 0, &box.op, &mount.session),
+                     0);
     op_reserve(&box, mount.session, ++mount.sequence, 100000);
-    ck_assert_int_eq(metadata_world_submit(&world, 0, &box.op, &mount.next_ino), 0);
+    ck_assert_int_eq(metadata_world_submit(&world, 0, &box.op, &mount.next_ino),
+                     0);
     return mount;
 }
 
@@ -586,7 +588,8 @@ static void *give_way(void *context)
 
         if (reply->n_exclusive > 0) {
             fighter->n_recalls++;
-            ck_assert_int_eq(give(fighter->mount, reply->exclusive, reply->n_exclusive), 0);
+            ck_assert_int_eq(
+                give(fighter->mount, reply->exclusive, reply->n_exclusive), 0);
         }
         gabion__renew_shares_reply__free_unpacked(reply, NULL);
     }

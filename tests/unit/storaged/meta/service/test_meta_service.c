@@ -31,7 +31,8 @@ START_TEST(a_shard_serves_at_the_floor_whatever_the_map_says)
     box.op.create_draft = &draft;
     ck_assert_int_eq(fixture_submit_op(&box, NULL), 0);
     seal.ino = META_ROOT_INO;
-    seal.expected = (ProtobufCBinaryData){ sizeof(struct access_key_master), bytes };
+    seal.expected =
+        (ProtobufCBinaryData){ sizeof(struct access_key_master), bytes };
     seal.annotation = (ProtobufCBinaryData){ sizeof bytes, bytes };
     op_init(&box, mount.session, ++mount.sequence);
     box.op.body_case = GABION__OP__BODY_ANNOTATE; /* it needs level 7 */
@@ -262,10 +263,9 @@ END_TEST
 
 static const struct {
     const struct rpc_method *method;
-} methods_table[] = { { &rpc_meta_submit },       { &rpc_meta_heartbeat },
-                      { &rpc_meta_shard_stats },  
-                      { &rpc_meta_renew_shares }, { &rpc_meta_check_shard },
-                      RPCS_OF_META_READS(ROW, 0) };
+} methods_table[] = { { &rpc_meta_submit },      { &rpc_meta_heartbeat },
+                      { &rpc_meta_shard_stats }, { &rpc_meta_renew_shares },
+                      { &rpc_meta_check_shard }, RPCS_OF_META_READS(ROW, 0) };
 
 #define N_METHODS ((int)(sizeof methods_table / sizeof *methods_table))
 
@@ -626,7 +626,8 @@ int main(void)
     tcase_add_loop_test(
         tcase, requests_for_a_shard_that_is_not_here_are_refused, 0, N_METHODS);
     tcase_add_test(tcase, a_shard_serves_at_the_floor_whatever_the_map_says);
-    tcase_add_test(tcase, a_mount_below_the_floor_loses_its_session_and_gets_no_other);
+    tcase_add_test(tcase,
+                   a_mount_below_the_floor_loses_its_session_and_gets_no_other);
     tcase_add_test(tcase, names_and_attributes_can_be_written_and_read);
     tcase_add_test(tcase, symlinks_and_xattrs_can_be_written_and_read);
     tcase_add_test(tcase, committed_extents_are_in_the_layout);

@@ -627,8 +627,12 @@ START_TEST(answered_ops_survive_kill)
     for (size_t i = 0; i < n; i++) {
         ck_assert_uint_eq(shard_world_lookup(&world, all[i].name), all[i].ino);
     }
-    ck_assert_int_eq(shard_run_op(world.shard, GABION__OP__BODY_MIGRATE,
-                                  &(Gabion__Migrate){ PROTOBUF_C_MESSAGE_INIT(&gabion__migrate__descriptor), FEATURE_LEVEL_FLOOR }), 0);
+    ck_assert_int_eq(
+        shard_run_op(world.shard, GABION__OP__BODY_MIGRATE,
+                     &(Gabion__Migrate){
+                         PROTOBUF_C_MESSAGE_INIT(&gabion__migrate__descriptor),
+                         FEATURE_LEVEL_FLOOR }),
+        0);
     ck_assert_int_eq(meta_db_flush(shard_hold(world.shard)), 0);
     shard_release(world.shard);
     ck_assert_int_eq(meta_check(shard_hold(world.shard), NULL, NULL, &findings),
