@@ -21,6 +21,7 @@
  * data_version that it had before the bytes were read. Packing keeps that
  * version: a cached layout with the inline bytes does not become wrong, and a
  * late or conditional write that depends on the version must not fail. */
+#include <assert.h>
 #include <errno.h>
 
 #include "cluster/validate/validate.h"
@@ -51,9 +52,7 @@ int apply_claim_object(struct apply *apply, const Gabion__ClaimObject *op)
     uint64_t session = op->session;
     uint64_t serial = object_serial(db->id.shard, op->number);
 
-    if (session != 0 && !has_claims(db)) {
-        return -EINVAL;
-    }
+    assert(session == 0 || has_claims(db));
     if (op->number != db->counters.next_object + op->skipped) {
         return -ESTALE;
     }

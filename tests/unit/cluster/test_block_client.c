@@ -435,7 +435,7 @@ START_TEST(a_further_range_fails_if_it_gets_no_answer)
     uint8_t memory[8192];
 
     f.script = scripts[0];
-    ck_assert_int_eq(get_further(1, memory).rc, -ENOSYS);
+    ck_assert_int_eq(get_further(1, memory).rc, -EPROTO);
     ck_assert_int_eq(get_further(5, memory).rc, -EHOSTUNREACH);
     ck_assert_int_eq(get_further(9, memory).rc, -EHOSTUNREACH);
 }

@@ -167,6 +167,7 @@ END_TEST
 
 START_TEST(too_few_nodes_stop_writes_and_rebuilding)
 {
+    map->strict_policy = true;
     for (uint32_t id = 5; id <= 12; id++) {
         take_down(id, "down");
     }
@@ -233,6 +234,7 @@ END_TEST
 
 START_TEST(writes_fail_once_the_spares_are_too_few)
 {
+    map->strict_policy = true;
     now.statuses[0].available = now.statuses[1].available = 4096;
     CHECK_ADVICE(1, "disk_full", "nodes 1 and 2 are full", "gabion disk add");
     for (size_t i = 0; i < 8; i++) {

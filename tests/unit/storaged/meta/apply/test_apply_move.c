@@ -304,7 +304,7 @@ START_TEST(a_claim_is_listed_until_its_commit)
     object_id_set_key(&ids[1], 2);
     object_id_mark(&ids[1]);
     meta_fixture_migrate(&f, FEATURE_LEVEL_NARROW);
-    ck_assert_int_eq(claim_id(&ids[0]), EINVAL);
+    ck_assert_int_eq(claim_id(&ids[0]), EOPNOTSUPP);
     meta_fixture_migrate(&f, FEATURE_LEVEL_DORMANCY);
     ck_assert_int_eq(claim_id(&ids[0]), 0);
     ck_assert_int_eq(claim_id(&ids[1]), 0);
