@@ -467,6 +467,7 @@ wrapped = {
   'whole_spread': ['meta_client_inspect_all'],
 }
 wrapped += { 'crowding': ['cluster_space_refresh', 'data_dir_measure', 'planner_crowding_watch'] }
+wrapped += { 'usage_sim': ['meta_read_history_summary', 'parents_are_exact'] }
 wrapped += { 'data_keys': ['clock_cond_wait'] }
 wrapped += { 'dir_placement': ['meta_client_count_shards', 'meta_client_n_shards', 'meta_client_shard',
   'meta_client_slot_shard', 'session_n_writers', 'session_number'] }

@@ -182,7 +182,8 @@ old_segments=("$work"/cluster/node4/data/blocks/segments/*.seg)
 begin_next_segment 4
 fill_disks
 start_and_migrate "on full disks"
-expect_error "No space left" dd if=/dev/urandom of="$mnt/load1/more" bs=1M count=1 conv=fsync status=none
+! dd if=/dev/urandom of="$mnt/load1/more" bs=1M count=1 conv=fsync 2>"$work/dd" || fail "the disks are not full"
+grep -q "No space left" "$work/dd" || fail "not ENOSPC: $(cat "$work/dd")"
 rm -f "$mnt/load1/more"
 check_files "on full disks"
 check_last_lines

@@ -12,7 +12,9 @@
 #include "storaged/meta/check/meta_check_internal.h"
 #include "storaged/meta/query/meta_read_slots.h"
 #include "storaged/meta/query/meta_read_txn.h"
+#include "storaged/meta/snapshot/rows/history_report.h"
 #include "storaged/meta/txn/txn_plan.h"
+#include "storaged/meta/usage/rows/parents.h"
 
 constexpr unsigned N_SLOTS = 5;
 constexpr unsigned COORDINATOR = 9; /* the test, which is no shard */
@@ -352,6 +354,28 @@ static int move_step(Gabion__SlotAction action, Gabion__SlotChunk *chunk)
                        BODY(MOVE_SLOTS), &op);
 }
 
+/* No shard exports below the floor any more, so these two stand in for the
+ * releases that did so without the tables of level 3. */
+static bool lacks_tables;
+
+typeof(parents_are_exact) __real_parents_are_exact, __wrap_parents_are_exact;
+typeof(meta_read_history_summary) __real_meta_read_history_summary,
+    __wrap_meta_read_history_summary;
+
+int __wrap_parents_are_exact(struct meta_sql *connection, bool *ret_are)
+{
+    *ret_are = false;
+    return lacks_tables ? 0 : __real_parents_are_exact(connection, ret_are);
+}
+
+int __wrap_meta_read_history_summary(struct meta_reader *reader,
+                                     struct history_summary *ret_summary)
+{
+    *ret_summary = (struct history_summary){};
+    return lacks_tables ? 0
+                        : __real_meta_read_history_summary(reader, ret_summary);
+}
+
 /* Returns whether the target has caught up. */
 static bool copy_chunk(void)
 {
@@ -365,9 +389,12 @@ static bool copy_chunk(void)
     export.rows_max = 16;
     request.body_case = GABION__TXN_REQUEST__BODY_SLOT_EXPORT;
     request.slot_export = &export;
+    lacks_tables = meta_db_feature_level(world_shards[world.move.from].db) <
+                   FEATURE_LEVEL_USAGE;
     ck_assert_int_eq(
         meta_read_txn(world_shards[world.move.from].reader, &request, &reply),
         0);
+    lacks_tables = false;
     has_caught_up = reply->chunk == nullptr || reply->chunk->backlog < 16;
     /* A target that has not migrated yet may refuse the chunk. */
     (void)move_step(MOVE(IMPORT), reply->chunk);
