@@ -20,6 +20,7 @@
 #include "storaged/sql/page_scrub.h"
 #include "storaged/sql/page_seal.h"
 #include "storaged/sql/redo_log.h"
+#include "storaged/sql/wal_vfs.h"
 #include "storaged/state/state_file.h"
 
 #define SHARDS "meta/shard-*.db"
@@ -118,6 +119,7 @@ int db_files_convert(const char *data,
     glob_t paths;
     int rc = db_files_list(data, &paths);
 
+    wal_vfs_set_migrating(superblock_level(superblock) < FEATURE_LEVEL_FLOOR);
     for (size_t i = 0; i < paths.gl_pathc && rc == 0; i++) {
         rc = convert(paths.gl_pathv[i], is_protected, msg);
     }

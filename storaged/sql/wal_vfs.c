@@ -38,6 +38,7 @@ static struct {
     sqlite3_vfs durable;
     sqlite3_vfs *base; /* borrowed: SQLite's own */
     bool is_registered;
+    _Atomic bool is_migrating;
 } wal_vfs;
 
 static struct wal_file *wal_file(sqlite3_file *file)
@@ -274,7 +275,7 @@ static void lengthen(const struct wal_file *wal, const char *path)
     struct statvfs space;
 
     if (disk->pMethods->xFileSize(disk, &size) == SQLITE_OK) {
-        bool is_short = statvfs(path, &space) == 0 &&
+        bool is_short = wal_vfs.is_migrating && statvfs(path, &space) == 0 &&
                         space.f_bavail * space.f_frsize + (uint64_t)size <
                             2 * WAL_VFS_SIZE - short_size;
 
@@ -374,4 +375,9 @@ const char *wal_vfs_name(void)
 const char *wal_vfs_durable_name(void)
 {
     return name_of(DURABLE_NAME);
+}
+
+void wal_vfs_set_migrating(bool is_migrating)
+{
+    wal_vfs.is_migrating = is_migrating;
 }

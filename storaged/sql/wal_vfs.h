@@ -30,10 +30,14 @@ const char *wal_vfs_name(void);
  *
  * The log is extended to WAL_VFS_SIZE when it is opened, so syncs need not
  * record a new file size as long as checkpoints keep the log below that size.
- * On a nearly full disk it is extended to a quarter of that.
  * A checkpoint that would truncate it overwrites it with zeros instead.
  * Its content is also synced and reread from the disk on opening: after a
  * failed sync, or a process exit between write and sync, the page cache shows
  * commits that the disk may not have. */
 constexpr unsigned WAL_VFS_SIZE = 16u << 20;
 const char *wal_vfs_durable_name(void);
+
+/* While this is set, a log on a nearly full disk is extended to a quarter of
+ * WAL_VFS_SIZE, which leaves room for a migration. At other times writers would
+ * take that room, and lose it at the next start. */
+void wal_vfs_set_migrating(bool is_migrating);

@@ -314,14 +314,15 @@ START_TEST(a_log_that_cannot_be_long_is_used_all_the_same)
 }
 END_TEST
 
-START_TEST(a_log_leaves_room_on_a_nearly_full_disk_until_there_is_more)
+START_TEST(a_log_leaves_room_on_a_nearly_full_disk_only_for_a_migration)
 {
     disk.is_nearly_full = true;
+    wal_vfs_set_migrating(true);
     open_durable();
     touch_pages(3);
     ck_assert_int_ge(log_size(), WAL_VFS_SIZE / 4);
     ck_assert_int_lt(log_size(), WAL_VFS_SIZE / 2);
-    disk.is_nearly_full = false;
+    wal_vfs_set_migrating(false);
     open_durable();
     ck_assert_int_eq(number(writer, "SELECT sum(length(v)) FROM t"), 10 * 3003);
     ck_assert_int_ge(log_size(), WAL_VFS_SIZE);
@@ -436,8 +437,8 @@ int main(void)
         a_durable_transaction_is_one_write_and_one_sync_of_a_file_that_stays);
     tcase_add_test(tcase, a_durable_log_starts_over_at_its_beginning);
     tcase_add_test(tcase, a_log_that_cannot_be_long_is_used_all_the_same);
-    tcase_add_test(tcase,
-                   a_log_leaves_room_on_a_nearly_full_disk_until_there_is_more);
+    tcase_add_test(
+        tcase, a_log_leaves_room_on_a_nearly_full_disk_only_for_a_migration);
     tcase_add_loop_test(tcase, a_commit_outlives_its_process, 0, 2);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
