@@ -409,6 +409,8 @@ int apply_move_extents(struct apply *apply, const Gabion__MoveExtents *op)
     rc = check_move(&move, op);
     if (rc == 0) {
         rc = meta_object_create(apply->db, op->object);
+        /* Another leader has discarded it, without knowing its shape. */
+        rc = rc == -EINVAL && ends_claim && !is_discarded ? -ESTALE : rc;
     }
     if (rc == -ESTALE && ends_claim && is_discarded) {
         return end_claim(&move, false); /* it has been refused */

@@ -333,6 +333,7 @@ START_TEST(a_discarded_copy_is_not_revived_after_its_deletion)
     op.move_extents = &discard;
     ck_assert_int_eq(meta_fixture_apply(&f, &op)->error, 0);
     ck_assert_int_eq(meta_read_claim(f.reader, 0, &id), -ENOENT);
+    ck_assert_int_eq(move_as(2), ESTALE);
     body.n_id = 1;
     body.id = &object.id;
     ck_assert_int_eq(run_own(GABION__OP__BODY_FORGET_OBJECTS, &body), 0);
