@@ -1,10 +1,10 @@
 #!/bin/bash
-# Check that docs/design/clocks.md lists every file that reads the wall clock, and that no
+# Check that scripts/wall-clock-readers lists every file that reads the wall clock, and that no
 # code waits for a time of that clock.
 set -eu -o pipefail
 cd "$(dirname "$0")/.."
 
-page=docs/design/clocks.md
+list=scripts/wall-clock-readers
 readers='\b(clock_(real|local)_ns|time\((nullptr|NULL|0|&)|gettimeofday|timespec_get|X509_(gmtime_adj|cmp_current_time))|CLOCK_REALTIME'
 waits='\b(pthread_[a-z_]*timed[a-z_]*|sem_timedwait|cnd_timedwait|mtx_timedlock)\('
 bad=0
@@ -15,8 +15,8 @@ users() {
 }
 
 for file in $(users "$readers"); do
-    if ! grep -qF "\`$file\`" $page; then
-        echo "$file reads the wall clock: list it in $page" >&2
+    if ! grep -qxF "$file" $list; then
+        echo "$file reads the wall clock: list it in $list" >&2
         bad=1
     fi
 done
