@@ -210,7 +210,7 @@ upgrade() {
 # gabion-notify.service, which is meant for larger clusters, sends a second message.
 back_up() {
     step "a backup, and one without its disk"
-    manual service "Backing up" 1
+    manual backup "Backing up" 1
     run 'echo GABION_NOTIFY_DELAY=2s >/etc/gabion/notify.env; systemctl enable --now gabion-notify'
     run 'umount /backup; ! systemctl start gabion-backup@all'
     for unit in gabion-server gabion-notify; do
@@ -226,7 +226,7 @@ restore() {
     new_machine second
     run /srv/archive/install
     start_server
-    manual service "Restoring on a new machine" 1
+    manual backup "Restoring on a new machine" 1
     manual service Mounting 1
     check_files
     run 'gabion fsck'

@@ -1,7 +1,7 @@
 #!/bin/bash
-# The commands of docs/backup.md on two machines with systemd and TLS: a stored backup, a mirror,
-# the loss of the first site, and the way back. A confined client and an S3 user do the same
-# work at each stage, with encryption, a quota, and a locked bucket that has lifecycle rules.
+# The commands of docs/backup.md and docs/mirrors.md on two machines with systemd and TLS: a stored
+# backup, a mirror, the loss of the first site, and the way back. A confined client and an S3 user do
+# the same work at each stage, with encryption, a quota, and a locked bucket that has lifecycle rules.
 #
 #   drill.sh BUILD-FOLDER
 # shellcheck source=tests/install/over_usr.sh
@@ -41,10 +41,10 @@ run() {
     inside timeout 300 sh -euc "cd /etc/gabion; $1" >"$work/said" 2>&1 || fail "at $site: $1"
 }
 
-# manual HEADING N [SED-SCRIPT]: run the Nth block of commands of that section
+# manual PAGE HEADING N [SED-SCRIPT]: run the Nth block of commands of that section
 manual() {
     local commands
-    commands=$(manual_commands backup "$@")
+    commands=$(manual_commands "$@")
     echo "$commands"
     run "$commands"
 }
@@ -111,17 +111,17 @@ use start
 
 echo "a stored backup"
 run 'umask 077; openssl rand -hex 32 >backup.key'
-manual "Timers and monitoring" 1 's#DIRECTORY=#OPTIONS="--key-file /etc/gabion/backup.key"\\n&#'
+manual backup "Backing up" 1 's#\ball\b#home#g; s#DIRECTORY=/#OPTIONS="--key-file /etc/gabion/backup.key"\\n&home#'
 run 'systemctl start gabion-verify@home; systemctl is-active gabion-backup@home.timer
     gabion status | grep "backup of /home .* verified .* ago"
     gabion receive --local /srv/drill --from /backup/home --key-file backup.key
     diff -r /mnt/gabion/home/ann /srv/drill/ann; umount /mnt/gabion'
 
 echo "a second site"
-manual "A second site" 1
+manual mirrors "A second site" 1
 cp -a "$work/a/etc/gabion/site-a.pem" "$work/b/etc/gabion"
 at b
-manual "A second site" 2
+manual mirrors "A second site" 2
 await_mirror a b first
 run 'gabion mirror check >/srv/missing && exit 1; grep -w ann /srv/missing; grep -w app /srv/missing'
 add_users
@@ -132,7 +132,7 @@ at a
 end_container
 at b
 run "ip address add ${addresses[b]} dev lo"
-manual Failover 1
+manual mirrors Failover 1
 use start failover
 
 echo "failback"
@@ -144,12 +144,12 @@ boot
 connect
 at a
 run 'systemctl start gabion-storaged@1 gabion-s3'
-manual Failback 1
+manual mirrors Failback 1
 await_mirror b a second
 at b
 use start failover late
 at a
-manual "A planned switch" 1
+manual mirrors "A planned switch" 1
 use start failover late failback
 await_mirror a b third
 wait_inside gabion mirror check || fail "the second site is not ready again"

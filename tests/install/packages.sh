@@ -20,7 +20,7 @@ root=$work/root
 
 # commands PREFIX: the code block of the manual, from the first line that starts with PREFIX.
 commands() {
-    awk -v first="    $1" 'index($0, first) == 1 { on = 1 } on && !/^    / { exit } on' "$top"/docs/{install,packages}.md | sed 's/  *#.*//'
+    awk -v first="    $1" 'index($0, first) == 1 { on = 1 } on && !/^    / { exit } on' "$top"/docs/{install,packages,clients}.md | sed 's/  *#.*//'
 }
 
 # on_own_address ID: a filter for the commands that start a node. The six nodes share one machine

@@ -1,6 +1,6 @@
 #!/bin/bash
-# Follows docs/backup.md, with TLS: a restore drill, a mirror under load, the loss of the first
-# site, failover, a new first site, and failback.
+# Follows docs/backup.md and docs/mirrors.md, with TLS: a restore drill, a mirror under load,
+# the loss of the first site, failover, a new first site, and failback.
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/../lib.sh" "$@"
 # shellcheck source=tests/mount/second_cluster.sh
