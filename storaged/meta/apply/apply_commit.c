@@ -278,7 +278,7 @@ static int write_extents(struct apply *apply,
 
     assert(!apply->is_trial);
     for (size_t i = 0; i < file->n_extent; i = next) {
-        uint64_t from = file->extent[i]->offset;
+        const struct meta_extent first = to_meta_extent(op, file->extent[i]);
         int rc;
 
         if (is_past(apply, op, file->extent[i])) {
@@ -288,8 +288,8 @@ static int write_extents(struct apply *apply,
         }
         end = run_end(apply, op, file, i, &next);
         assert(next > i && next <= file->n_extent);
-        rc = meta_cut_clear(apply->db, inode, from, end);
-        for (size_t j = i; rc == 0 && j < next; j++) {
+        rc = meta_cut_overwrite(apply->db, inode, &first, end);
+        for (size_t j = i + 1; rc == 0 && j < next; j++) {
             struct meta_extent extent = to_meta_extent(op, file->extent[j]);
 
             rc = apply_file_insert(apply, inode, &extent);

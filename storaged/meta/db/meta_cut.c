@@ -1,5 +1,6 @@
 #include "storaged/meta/db/meta_cut.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <sys/param.h>
 
@@ -118,10 +119,12 @@ int meta_cut_limit(struct meta_db *db,
     return spend(db, ino, from, to, &budget);
 }
 
-int meta_cut_clear(struct meta_db *db,
-                   struct meta_inode *inode,
-                   uint64_t from,
-                   uint64_t to)
+/* `first` is as for meta_extent_trim(). */
+static int clear(struct meta_db *db,
+                 struct meta_inode *inode,
+                 uint64_t from,
+                 uint64_t to,
+                 const struct meta_extent *first)
 {
     uint64_t bytes = 0;
     uint64_t cut_end;
@@ -130,13 +133,39 @@ int meta_cut_clear(struct meta_db *db,
     to = MIN(to, MAX(inode->size, cut_end)); /* C2 */
     if (rc == 0 && inode->allocated > 0 && from < to) {
         rc = meta_prealloc_note_trim(db, inode, from, to);
-        rc = rc != 0 ? rc : meta_extent_trim(db, inode->ino, from, to, &bytes);
+        if (rc == 0) {
+            rc = meta_extent_trim(db, inode->ino, from, to, first, &bytes);
+        }
+    } else if (rc == 0 && first != nullptr) {
+        rc = meta_extent_insert(db, inode->ino, first);
     }
     if (bytes > inode->allocated) {
         return -EBADMSG;
     }
     inode->allocated -= bytes;
     return rc;
+}
+
+int meta_cut_clear(struct meta_db *db,
+                   struct meta_inode *inode,
+                   uint64_t from,
+                   uint64_t to)
+{
+    return clear(db, inode, from, to, nullptr);
+}
+
+int meta_cut_overwrite(struct meta_db *db,
+                       struct meta_inode *inode,
+                       const struct meta_extent *first,
+                       uint64_t to)
+{
+    uint64_t end = first->offset + first->length;
+    int rc = clear(db, inode, first->offset, to, first);
+
+    assert(end <= to);
+    inode->allocated += first->length;
+    return rc != 0 ? rc
+                   : meta_prealloc_note_extent(db, inode, first->offset, end);
 }
 
 int meta_cut_punch(struct meta_db *db,

@@ -51,6 +51,12 @@ MUST_CHECK int meta_cut_clear(struct meta_db *db,
                               uint64_t from,
                               uint64_t to);
 
+/* The same from the offset of `first`, which is then added to the file. */
+MUST_CHECK int meta_cut_overwrite(struct meta_db *db,
+                                  struct meta_inode *inode,
+                                  const struct meta_extent *first,
+                                  uint64_t to);
+
 /* Lower `*to`, but not to `from`, until at most META_CUT_ROWS_MAX extents start
  * in [from, *to). */
 MUST_CHECK int meta_cut_limit(struct meta_db *db,

@@ -67,19 +67,52 @@ static int retire(struct meta_db *db,
                    : tally_bytes(db, row, -(int64_t)length);
 }
 
+static int insert_rows(struct meta_db *db,
+                       uint64_t ino,
+                       const struct meta_extent *extent,
+                       uint64_t born)
+{
+    sqlite3_stmt *statement = meta_db_statement(db, META_EXTENT_INSERT);
+    bool is_apart =
+        extent->data != nullptr && meta_inline_is_needed(db, extent->length);
+    int rc = extent->data != nullptr || extent->offset == 0
+                 ? history_vacate(&db->history, ino)
+                 : 0;
+
+    if (rc != 0) {
+        return rc;
+    }
+    meta_sql_bind(statement,
+                  SQL_VALUES(ino, extent->offset, extent->length,
+                             extent->object.session, extent->object.serial,
+                             extent->object_offset));
+    if (meta_db_epoch(db) > 0) {
+        (void)sqlite3_bind_int64(statement, META_EPOCH_PARAMETER,
+                                 (int64_t)born);
+    }
+    if (extent->data != nullptr && !is_apart) {
+        meta_sql_bind_bytes(statement, 7, extent->data, extent->length);
+    }
+    rc = meta_sql_run(statement);
+    (void)sqlite3_bind_null(statement, 7);
+    return rc == 0 && is_apart ? meta_inline_insert(db, ino, extent) : rc;
+}
+
 /* What a scan of a range for trimming has found. */
 struct trim_scan {
     uint64_t bytes;  /* covered within the range */
-    bool inside;     /* extents start in the range */
+    bool at_start;   /* an extent starts where the range does */
+    bool inside;     /* extents start later in the range */
     bool left;       /* one starts before it and reaches into it: left_offset */
-    bool right;      /* one reaches beyond it: right_offset is its start */
+    bool right;      /* one reaches beyond it: right_row */
     bool has_inline; /* one of them is inline */
     uint64_t left_offset;
-    uint64_t right_offset;
+    struct meta_extent right_row;
+    uint64_t right_born;
 };
 
 /* Walk down from the range's end: extents do not overlap, so the first one that
- * ends before the range also ends the walk. With `died` 0, nothing is kept
+ * does not start inside the range ends the walk. With `died` 0, nothing is kept
  * for snapshots. */
 static int scan_range(struct meta_db *db,
                       uint64_t ino,
@@ -112,10 +145,12 @@ static int scan_range(struct meta_db *db,
         }
         if (end > to) {
             ret_scan->right = true;
-            ret_scan->right_offset = extent.offset;
+            ret_scan->right_row = extent;
+            ret_scan->right_born = row_born(db);
         }
-        if (extent.offset < from) {
-            ret_scan->left = true;
+        if (extent.offset <= from) {
+            ret_scan->at_start = extent.offset == from;
+            ret_scan->left = extent.offset < from;
             ret_scan->left_offset = extent.offset;
             break;
         }
@@ -149,13 +184,47 @@ static int trim_table(struct meta_db *db,
     int rc = 0;
 
     if (scan->right) {
-        rc = run_on_range(db, statements->split, ino, scan->right_offset, to);
+        rc = run_on_range(db, statements->split, ino, scan->right_row.offset,
+                          to);
     }
     if (rc == 0 && scan->left) {
         rc = run_on_range(db, statements->cut, ino, scan->left_offset, from);
     }
-    if (rc == 0 && scan->inside) {
+    if (rc == 0 && (scan->at_start || scan->inside)) {
         rc = run_on_range(db, statements->delete, ino, from, to);
+    }
+    return rc;
+}
+
+/* The same at half the cost, for extents of objects. A statement that copies a
+ * row within its table makes SQLite build a temporary one. The row at `from` is
+ * left as it is if `keeps_first`. */
+static int trim_stored(struct meta_db *db,
+                       const struct trim_scan *scan,
+                       uint64_t ino,
+                       uint64_t from,
+                       uint64_t to,
+                       bool keeps_first)
+{
+    int rc = 0;
+
+    assert(!scan->has_inline);
+    if (scan->right) {
+        struct meta_extent rest = scan->right_row;
+
+        rest.length -= to - rest.offset;
+        rest.object_offset += to - rest.offset;
+        rest.offset = to;
+        rc = insert_rows(db, ino, &rest, scan->right_born);
+    }
+    if (rc == 0 && scan->left) {
+        rc = meta_sql_change(&db->writer,
+                             "UPDATE extent SET length = ?3 - offset"
+                             " WHERE ino = ?1 AND offset = ?2",
+                             SQL_VALUES(ino, scan->left_offset, from));
+    }
+    if (rc == 0 && (scan->inside || (scan->at_start && !keeps_first))) {
+        rc = run_on_range(db, META_EXTENT_DELETE, ino, from + keeps_first, to);
     }
     return rc;
 }
@@ -173,7 +242,8 @@ static int trim_tables(struct meta_db *db,
     static const struct trim_statements bytes = { META_INLINE_SPLIT,
                                                   META_INLINE_CUT,
                                                   META_INLINE_DELETE };
-    int rc = trim_table(db, &extents, scan, ino, from, to);
+    int rc = scan->has_inline ? trim_table(db, &extents, scan, ino, from, to)
+                              : trim_stored(db, scan, ino, from, to, false);
 
     if (rc == 0 && scan->has_inline && meta_db_has_side_tables(db)) {
         rc = trim_table(db, &bytes, scan, ino, from, to);
@@ -181,21 +251,73 @@ static int trim_tables(struct meta_db *db,
     return rc;
 }
 
+/* Whether `extent` can take over a row that the scan from its offset has found.
+ * The first extent of a file needs history_vacate(). */
+static bool can_reuse_row(const struct trim_scan *scan,
+                          const struct meta_extent *extent)
+{
+    return scan->at_start && !scan->has_inline && extent->data == nullptr &&
+           extent->offset > 0;
+}
+
+#define REUSE_ROW(more)                                         \
+    "UPDATE extent SET length = ?3, session = ?4, serial = ?5," \
+    " object_offset = ?6" more " WHERE ino = ?1 AND offset = ?2"
+
+/* The result of trim_tables() up to `to` and insert_rows(). */
+static int reuse_row(struct meta_db *db,
+                     const struct trim_scan *scan,
+                     uint64_t ino,
+                     const struct meta_extent *extent,
+                     uint64_t to,
+                     uint64_t born)
+{
+    const int64_t values[] = {
+        (int64_t)ino,
+        (int64_t)extent->offset,
+        (int64_t)extent->length,
+        (int64_t)extent->object.session,
+        (int64_t)extent->object.serial,
+        (int64_t)extent->object_offset,
+        (int64_t)born,
+    };
+    int rc = trim_stored(db, scan, ino, extent->offset, to, true);
+
+    assert(can_reuse_row(scan, extent));
+    if (rc != 0) {
+        return rc;
+    }
+    return meta_db_epoch(db) > 0
+               ? meta_sql_change(&db->writer, REUSE_ROW(", born = ?7"), values,
+                                 7)
+               : meta_sql_change(&db->writer, REUSE_ROW(""), values, 6);
+}
+
 int meta_extent_trim(struct meta_db *db,
                      uint64_t ino,
                      uint64_t from,
                      uint64_t to,
+                     const struct meta_extent *first,
                      uint64_t *ret_bytes)
 {
     struct trim_scan scan = { 0 };
     uint64_t died;
     int rc = history_extent_death(&db->history, ino, &died);
 
+    assert(from < to && (first == nullptr || first->offset == from));
     if (rc == 0) {
         rc = scan_range(db, ino, from, to, died, &scan);
     }
     *ret_bytes = scan.bytes;
-    return rc != 0 ? rc : trim_tables(db, &scan, ino, from, to);
+    if (rc == 0 && first != nullptr && can_reuse_row(&scan, first)) {
+        rc = tally_bytes(db, first, (int64_t)first->length);
+        return rc != 0
+                   ? rc
+                   : reuse_row(db, &scan, ino, first, to, meta_db_epoch(db));
+    }
+    rc = rc != 0 ? rc : trim_tables(db, &scan, ino, from, to);
+    return rc != 0 || first == nullptr ? rc
+                                       : meta_extent_insert(db, ino, first);
 }
 
 /* retire() for the whole current row of META_EXTENT_BELOW, in a file that loses
@@ -246,37 +368,6 @@ int meta_extent_drop_tail(struct meta_db *db,
         rc = trim_tables(db, &scan, ino, extent.offset, INT64_MAX);
     }
     return rc;
-}
-
-static int insert_rows(struct meta_db *db,
-                       uint64_t ino,
-                       const struct meta_extent *extent,
-                       uint64_t born)
-{
-    sqlite3_stmt *statement = meta_db_statement(db, META_EXTENT_INSERT);
-    bool is_apart =
-        extent->data != nullptr && meta_inline_is_needed(db, extent->length);
-    int rc = extent->data != nullptr || extent->offset == 0
-                 ? history_vacate(&db->history, ino)
-                 : 0;
-
-    if (rc != 0) {
-        return rc;
-    }
-    meta_sql_bind(statement,
-                  SQL_VALUES(ino, extent->offset, extent->length,
-                             extent->object.session, extent->object.serial,
-                             extent->object_offset));
-    if (meta_db_epoch(db) > 0) {
-        (void)sqlite3_bind_int64(statement, META_EPOCH_PARAMETER,
-                                 (int64_t)born);
-    }
-    if (extent->data != nullptr && !is_apart) {
-        meta_sql_bind_bytes(statement, 7, extent->data, extent->length);
-    }
-    rc = meta_sql_run(statement);
-    (void)sqlite3_bind_null(statement, 7);
-    return rc == 0 && is_apart ? meta_inline_insert(db, ino, extent) : rc;
 }
 
 /* Replace the inline extent `before` by one that also has the bytes of the
@@ -383,7 +474,9 @@ static int replace_end(struct meta_db *db,
     uint64_t to = rest->offset + rest->length;
     struct trim_scan scan;
     uint64_t born = 0;
-    int rc = find_joinable(db, ino, &part.offset, to, &born);
+    int rc = meta_db_epoch(db) > 0
+                 ? find_joinable(db, ino, &part.offset, to, &born)
+                 : 0;
 
     rest->length = part.offset - rest->offset;
     part.length -= rest->length;
@@ -394,11 +487,13 @@ static int replace_end(struct meta_db *db,
     if (rc == 0) {
         rc = scan_range(db, ino, part.offset, to, 0, &scan);
     }
-    if (rc == 0) {
-        rc = scan.bytes == part.length
-                 ? trim_tables(db, &scan, ino, part.offset, to)
-                 : -EBADMSG;
+    if (rc != 0 || scan.bytes != part.length) {
+        return rc != 0 ? rc : -EBADMSG;
     }
+    if (can_reuse_row(&scan, &part)) {
+        return reuse_row(db, &scan, ino, &part, to, born);
+    }
+    rc = trim_tables(db, &scan, ino, part.offset, to);
     return rc != 0 ? rc : insert_rows(db, ino, &part, born);
 }
 

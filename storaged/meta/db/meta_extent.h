@@ -25,11 +25,14 @@ struct meta_extent {
 };
 
 /* Remove the extents in [from, to) of the file, splitting those that cross a
- * boundary. `*ret_bytes` is the number of bytes that were covered. */
+ * boundary. `*ret_bytes` is the number of bytes that were covered. Then add
+ * `first`, which is NULL or begins at `from`. That costs less than a separate
+ * meta_extent_insert(). */
 MUST_CHECK int meta_extent_trim(struct meta_db *db,
                                 uint64_t ino,
                                 uint64_t from,
                                 uint64_t to,
+                                const struct meta_extent *first,
                                 uint64_t *ret_bytes);
 
 /* Remove at most `*budget` extents from the end of the file, and subtract their
