@@ -1,10 +1,9 @@
-/* OpenSSL makes one system call for each record of 16 KiB, which costs a third
- * more than the encryption. It therefore gets a BIO that collects the records
- * of one write in a *batch* on the stack, and it reads ahead by as much.
+/* OpenSSL makes one system call for each record of 16 KiB, and each call wakes
+ * the receiver. That costs more than the encryption. It therefore gets a BIO
+ * that collects records in the backlog, which is sent in one call, and it reads
+ * ahead.
  *
- * That BIO never refuses bytes, so SSL_write() never has to be repeated. Bytes
- * that OpenSSL writes at other times, such as those of the handshake or of an
- * alert, go to the backlog. */
+ * That BIO never refuses bytes, so SSL_write() never has to be repeated. */
 #include "common/tls/psk_stream.h"
 
 #include <assert.h>
@@ -22,12 +21,16 @@
 
 constexpr size_t RECORD_SIZE = (size_t)SSL3_RT_MAX_PLAIN_LENGTH;
 
-/* So much is encrypted or decrypted at a time, while it is in the processor's
- * cache. A small message with 64 KiB of data fits. */
-constexpr unsigned BATCH_SIZE = 68u << 10;
+/* So much is encrypted at a time, and sent while it is in the processor's
+ * cache. A message with a block of 256 KiB fits. */
+constexpr unsigned BATCH_SIZE = 260u << 10;
 
 /* A record has a header, a type and a tag. This allows for a key update too. */
 constexpr unsigned BATCH_OVERHEAD = 512;
+
+/* A small message with 64 KiB of data fits. More would save nothing, because
+ * OpenSSL moves the rest of its buffer after each record. */
+constexpr unsigned READ_AHEAD_SIZE = (68u << 10) + BATCH_OVERHEAD;
 
 /* The fastest of the ciphers that every implementation has. */
 #define PREFERRED_CIPHER TLS1_3_RFC_AES_128_GCM_SHA256
@@ -35,19 +38,19 @@ constexpr unsigned BATCH_OVERHEAD = 512;
 /* The codes of the ciphers of TLS 1.3 follow this one. */
 constexpr unsigned TLS13_CODES = 0x1300;
 
-struct batch {
-    uint8_t *data; /* borrowed; NULL: no write is in progress */
+/* Records that have not been sent completely. */
+struct backlog {
+    uint8_t *data; /* owned; NULL: there are none */
+    size_t n_sent;
     size_t size;
-    size_t size_max;
+    size_t capacity;
 };
 
 struct psk_stream {
     int fd;                   /* borrowed */
     SSL *ssl;                 /* owned */
     const SSL_CIPHER *cipher; /* static: the only one that a client offers */
-    struct batch batch;
-    uint8_t *backlog; /* owned: encrypted, but not sent; may be NULL */
-    size_t backlog_size;
+    struct backlog backlog;
     unsigned n_records; /* written with the current key */
     uint8_t identity[PSK_STREAM_IDENTITY_SIZE];
     uint8_t key[PSK_STREAM_KEY_SIZE]; /* erased after the handshake */
@@ -62,66 +65,66 @@ static struct {
 
 /* --------------------------------------------------------------- the socket */
 
-static int add_backlog(struct psk_stream *stream, const void *data, size_t size)
+static int reserve(struct backlog *backlog, size_t size)
 {
-    uint8_t *grown = realloc(stream->backlog, stream->backlog_size + size);
+    uint8_t *grown;
 
+    if (size <= backlog->capacity - backlog->size) {
+        return 0;
+    }
+    grown = realloc(backlog->data, backlog->size + size);
     if (grown == nullptr) {
         return -ECONNRESET;
     }
-    memcpy(grown + stream->backlog_size, data, size);
-    stream->backlog = grown;
-    stream->backlog_size += size;
+    backlog->data = grown;
+    backlog->capacity = backlog->size + size;
     return 0;
 }
 
-/* Returns the number of bytes that the socket has taken, which may be 0. */
-static ssize_t send_some(int fd, const void *data, size_t size, int flags)
+static int send_backlog(struct psk_stream *stream, int flags)
 {
-    ssize_t n = send(fd, data, size, MSG_DONTWAIT | MSG_NOSIGNAL | flags);
+    struct backlog *backlog = &stream->backlog;
+    ssize_t n;
 
-    return n >= 0 ? n : errno == EAGAIN ? 0 : -ECONNRESET;
+    if (backlog->data == nullptr) {
+        return 0;
+    }
+    n = send(stream->fd, backlog->data + backlog->n_sent,
+             backlog->size - backlog->n_sent,
+             MSG_DONTWAIT | MSG_NOSIGNAL | flags);
+    if (n < 0) {
+        return errno == EAGAIN ? -EAGAIN : -ECONNRESET;
+    }
+    backlog->n_sent += (size_t)n;
+    assert(backlog->n_sent <= backlog->size);
+    if (backlog->n_sent < backlog->size) {
+        return -EAGAIN;
+    }
+    free(backlog->data);
+    *backlog = (struct backlog){ .data = nullptr };
+    return 0;
 }
 
 int psk_stream_flush(struct psk_stream *stream)
 {
-    ssize_t n;
-
-    if (stream->backlog == nullptr) {
-        return 0;
-    }
-    n = send_some(stream->fd, stream->backlog, stream->backlog_size, 0);
-    if (n < 0) {
-        return (int)n;
-    }
-    stream->backlog_size -= (size_t)n;
-    if (stream->backlog_size > 0) {
-        memmove(stream->backlog, stream->backlog + n, stream->backlog_size);
-        return -EAGAIN;
-    }
-    free(stream->backlog);
-    stream->backlog = nullptr;
-    return 0;
+    return send_backlog(stream, 0);
 }
 
 bool psk_stream_has_backlog(const struct psk_stream *stream)
 {
-    return stream->backlog != nullptr;
+    return stream->backlog.data != nullptr;
 }
 
-/* Records stay in order if a batch overflows, because the backlog is sent
- * after it. */
 static int write_bio(BIO *bio, const char *data, int size)
 {
     struct psk_stream *stream = BIO_get_data(bio);
-    struct batch *batch = &stream->batch;
+    struct backlog *backlog = &stream->backlog;
 
-    if (batch->data == nullptr || stream->backlog != nullptr ||
-        (size_t)size > batch->size_max - batch->size) {
-        return add_backlog(stream, data, (size_t)size) == 0 ? size : -1;
+    if (reserve(backlog, (size_t)size) != 0) {
+        return -1;
     }
-    memcpy(batch->data + batch->size, data, (size_t)size);
-    batch->size += (size_t)size;
+    memcpy(backlog->data + backlog->size, data, (size_t)size);
+    backlog->size += (size_t)size;
     return size;
 }
 
@@ -228,35 +231,10 @@ static int protect(struct psk_stream *stream,
     return 0;
 }
 
-static int send_batch(struct psk_stream *stream,
-                      struct batch batch,
-                      bool has_more)
-{
-    uint8_t *overflow = stream->backlog;
-    size_t overflow_size = stream->backlog_size;
-    ssize_t n =
-        send_some(stream->fd, batch.data, batch.size, has_more ? MSG_MORE : 0);
-    int rc;
-
-    if (n < 0 || (size_t)n == batch.size) {
-        return (int)MIN(n, 0);
-    }
-    stream->backlog = nullptr;
-    stream->backlog_size = 0;
-    rc = add_backlog(stream, batch.data + n, batch.size - (size_t)n);
-    if (rc == 0 && overflow != nullptr) {
-        rc = add_backlog(stream, overflow, overflow_size);
-    }
-    free(overflow);
-    return rc;
-}
-
 ssize_t psk_stream_write(struct psk_stream *stream,
                          const struct iovec *parts,
                          size_t n_parts)
 {
-    uint8_t space[BATCH_SIZE + BATCH_OVERHEAD];
-    struct batch batch;
     size_t total = 0;
     size_t size;
     int rc;
@@ -264,18 +242,16 @@ ssize_t psk_stream_write(struct psk_stream *stream,
     for (size_t i = 0; i < n_parts; i++) {
         total += parts[i].iov_len;
     }
-    assert(total > 0 && stream->backlog == nullptr);
+    assert(total > 0 && !psk_stream_has_backlog(stream));
     size = total <= BATCH_SIZE ? total : BATCH_SIZE - BATCH_SIZE % RECORD_SIZE;
-    /* A small batch lies where the stack is in use. */
-    stream->batch =
-        (struct batch){ space + BATCH_SIZE - size, 0, size + BATCH_OVERHEAD };
-    rc = protect(stream, parts, size);
-    batch = stream->batch;
-    stream->batch.data = nullptr;
+    rc = reserve(&stream->backlog, size + BATCH_OVERHEAD);
     if (rc == 0) {
-        rc = send_batch(stream, batch, size < total);
+        rc = protect(stream, parts, size);
     }
-    return rc == 0 ? (ssize_t)size : rc;
+    if (rc == 0) {
+        rc = send_backlog(stream, size < total ? MSG_MORE : 0);
+    }
+    return rc == 0 || rc == -EAGAIN ? (ssize_t)size : rc;
 }
 
 ssize_t psk_stream_read(struct psk_stream *stream, void *ret_data, size_t size)
@@ -417,7 +393,7 @@ static bool configure(SSL_CTX *context)
     (void)SSL_CTX_set1_groups_list(context, "X25519:P-256");
     (void)SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
     (void)SSL_CTX_set_read_ahead(context, 1);
-    SSL_CTX_set_default_read_buffer_len(context, BATCH_SIZE + BATCH_OVERHEAD);
+    SSL_CTX_set_default_read_buffer_len(context, READ_AHEAD_SIZE);
     SSL_CTX_set_psk_use_session_callback(context, offer_key);
     SSL_CTX_set_psk_find_session_callback(context, find_key);
     shared.ciphers = list_ciphers(context);
@@ -511,7 +487,7 @@ void psk_stream_free(struct psk_stream *stream)
 {
     if (stream != nullptr) {
         SSL_free(stream->ssl);
-        free(stream->backlog);
+        free(stream->backlog.data);
         explicit_bzero(stream->key, sizeof stream->key);
         free(stream);
     }

@@ -413,6 +413,7 @@ wrapped = {
   'pace_peers': ['path_watch_distance_us', 'path_watch_find', 'rpc_client_node'],
   'identity_policy': ['users_find_id'],
   'auth': ['http_read', 'http_set_header', 'users_find_key', 'users_pace'],
+  'express_wire': ['send'],
   'disk_monitor': ['fdatasync'],
   'meta_admission': ['fstatvfs64'],
   'meta_healer': ['path_watch_is_slow'],

@@ -18,6 +18,16 @@ static struct express_wire *sender;
 static struct express_wire *receiver;
 static char bytes[300000];
 
+static unsigned n_sends;
+
+typeof(send) __real_send, __wrap_send;
+
+ssize_t __wrap_send(int fd, const void *data, size_t size, int flags)
+{
+    n_sends++;
+    return __real_send(fd, data, size, flags);
+}
+
 static int open_wires(void)
 {
     int server_rc = -EAGAIN;
@@ -109,13 +119,26 @@ static int pass_frame(size_t size)
 
 START_TEST(frames_of_any_size_pass_a_small_socket)
 {
-    static const size_t bases[] = { 0, 4570, (16 << 10) - 30, (68 << 10) - 30,
+    static const size_t bases[] = { 0, 4570, (16 << 10) - 30, (260 << 10) - 30,
                                     sizeof bytes - 40 };
 
     connect_wires((uint8_t)_i);
     for (size_t i = 0; i < 200; i++) {
         ck_assert_int_eq(pass_frame(bases[i % 5] + i / 5), 0);
     }
+}
+END_TEST
+
+START_TEST(the_records_of_a_block_take_one_system_call)
+{
+    const int size = (256 << 10) + 400;
+
+    connect_wires(1);
+    ck_assert_int_eq(
+        setsockopt(fds[0], SOL_SOCKET, SO_SNDBUF, &size, sizeof size), 0);
+    n_sends = 0;
+    ck_assert_int_eq(pass_frame(size), 0);
+    ck_assert_uint_eq(n_sends, 1);
 }
 END_TEST
 
@@ -264,6 +287,7 @@ int main(void)
     tcase_add_checked_fixture(tc, rpc_grpc_ref, tear_down);
     tcase_set_timeout(tc, 60);
     tcase_add_loop_test(tc, frames_of_any_size_pass_a_small_socket, 0, 2);
+    tcase_add_test(tc, the_records_of_a_block_take_one_system_call);
     tcase_add_loop_test(tc, a_frame_that_was_read_ahead_is_reported, 0, 2);
     tcase_add_loop_test(tc, the_client_offers_a_cipher_that_the_ticket_names, 0,
                         4);
