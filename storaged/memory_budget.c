@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <sys/param.h>
 
+#include "common/clock.h"
 #include "common/resident.h"
 #include "storaged/block/direct_buf.h"
 #include "storaged/meta/session/lease_quota.h"
@@ -41,6 +42,7 @@ static int64_t check(void *context)
     uint64_t resident = resident_trim(target_of(total));
     uint64_t n_dropped;
 
+    direct_buf_trim(clock_mono_ms());
     page_cache_set_limit(
         memory_budget_for_pages(total, resident, page_cache_size()));
     if (resident > total && log_limit_allow(&budget->warning_limit,

@@ -6,7 +6,8 @@
  *                   for followers, and as much for those that wait to be
  *                   applied (raft/raft_memory.c).
  *   shared leases   A twelfth (meta/session/lease_quota.h).
- *   direct I/O      At most a sixth, during streams (block/direct_buf.h).
+ *   direct I/O      At most a sixth, until 20 s after a stream
+ *                   (block/direct_buf.h).
  *   the rest        Code, the state of each replica, connections and the
  *                   messages in flight.
  *

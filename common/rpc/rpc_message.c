@@ -29,7 +29,7 @@ static uint8_t *put_varint(uint8_t *p, uint64_t value)
     return p;
 }
 
-static void unref_payload(void *buf)
+void rpc_message_unref_buf(void *buf)
 {
     buf_unref((struct buf *)buf);
 }
@@ -62,8 +62,9 @@ int rpc_message_pack(const ProtobufCMessage *message,
         p = put_varint(p, size);
         GRPC_SLICE_SET_LENGTH(slices[0],
                               (size_t)(p - GRPC_SLICE_START_PTR(slices[0])));
-        slices[1] = grpc_slice_new_with_user_data(
-            payload->data + offset, size, unref_payload, buf_ref(payload));
+        slices[1] = grpc_slice_new_with_user_data(payload->data + offset, size,
+                                                  rpc_message_unref_buf,
+                                                  buf_ref(payload));
         n_slices = 2;
     }
     *ret_bytes = grpc_raw_byte_buffer_create(slices, n_slices);
@@ -156,6 +157,21 @@ static bool find_bulk(const uint8_t *data,
     }
     *ret_bulk_offset = (size_t)(scan.p - data);
     return true;
+}
+
+size_t rpc_message_peek_bulk(const uint8_t *start,
+                             size_t start_size,
+                             size_t size)
+{
+    size_t header_size;
+    size_t offset;
+    uint64_t bulk_size;
+
+    assert(start_size <= size);
+    return find_bulk(start, start_size, &header_size, &offset, &bulk_size) &&
+                   bulk_size == size - offset
+               ? size - offset
+               : 0;
 }
 
 /* ----------------------------------------------------------------- decoding */

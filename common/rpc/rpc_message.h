@@ -58,6 +58,15 @@ MUST_CHECK int rpc_message_pack(const ProtobufCMessage *message,
                                 size_t size,
                                 struct grpc_byte_buffer **ret_bytes);
 
+/* buf_unref(), as the destructor of a slice. */
+void rpc_message_unref_buf(void *buf);
+
+/* The size of the bulk that ends a message of `size` bytes, or 0 if its first
+ * `start_size` bytes show none. */
+size_t rpc_message_peek_bulk(const uint8_t *start,
+                             size_t start_size,
+                             size_t size);
+
 /* Decode a message. Takes ownership of `bytes`, also on failure; NULL counts as
  * malformed. On success the caller releases `message` with rpc_message_close();
  * on failure it is left zeroed.

@@ -7,7 +7,6 @@
 #include "common/thread/lock_guard.h"
 #include "storaged/block/block_aside.h"
 #include "storaged/block/block_state.h"
-#include "storaged/block/direct_buf.h"
 #include "storaged/block/index_tx.h"
 
 /* Pending rows are indexed after this time, or when there are this many. */
@@ -164,7 +163,6 @@ static int64_t step(void *context)
         sync_index(store);
     }
     shrink_index(store);
-    direct_buf_trim();
     has_runs = segment_set_close_runs(&store->set, true);
     segment_set_trim(&store->set);
     delay_ms = next_delay_ms(store);

@@ -10,11 +10,9 @@
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "common/memory/slices.h"
 #include "storaged/block/block_state.h"
 #include "storaged/block/direct_buf.h"
-
-/* Only streams have blocks of this length. */
-constexpr unsigned LENGTH_MIN = 512u << 10;
 
 /* A fast write exceeds what a SATA link carries, even into a drive's cache. It
  * allows for slow writes of CREDIT_NS in all, and a new attempt for TRIAL_NS.
@@ -91,13 +89,13 @@ void direct_io_note_write(struct direct_io *direct,
 
 bool direct_io_suits_put(const struct block_store *store, uint32_t length)
 {
-    return length >= LENGTH_MIN &&
+    return length >= DIRECT_LENGTH_MIN &&
            clock_mono_ms() >= store->direct.paused_until_ms;
 }
 
 bool direct_io_suits_get(const struct block_store *store, uint32_t length)
 {
-    return length >= LENGTH_MIN && store->direct.is_disk_fast;
+    return length >= DIRECT_LENGTH_MIN && store->direct.is_disk_fast;
 }
 
 static int open_direct(const struct block_store *store,
@@ -109,24 +107,23 @@ static int open_direct(const struct block_store *store,
     return segment_open_file(store->set.dir_fd, name, O_DIRECT);
 }
 
-/* Returns the size with the padding. */
-static uint32_t assemble(const struct record *record,
-                         const struct record_place *place,
-                         const struct block_payload *payload,
-                         uint8_t *ret_bytes)
+/* Return the aligned memory of a record that contains `payload`, or NULL. A
+ * payload that was not received there is copied, to `*ret_buf`. */
+static uint8_t *align_payload(const struct block_payload *payload,
+                              struct buf **ret_buf)
 {
-    uint32_t size = direct_align(record_size(record->length));
-    size_t at = record_header_size(record->length);
+    const struct slices slices = { .iov = payload->iov,
+                                   .n_iov = payload->n_iov };
+    uint8_t *bytes =
+        payload->n_iov == 1 ? direct_buf_record_of(payload->iov) : nullptr;
 
-    record_encode(record, place, ret_bytes);
-    for (size_t i = 0; i < payload->n_iov; i++) {
-        memcpy(ret_bytes + at, payload->iov[i].iov_base,
-               payload->iov[i].iov_len);
-        at += payload->iov[i].iov_len;
+    *ret_buf = bytes == nullptr ? direct_buf_new() : nullptr;
+    if (*ret_buf != nullptr) {
+        bytes = (*ret_buf)->data;
+        slices_copy(&slices, 0, payload->length,
+                    bytes + record_header_size(payload->length));
     }
-    assert(at <= size);
-    memset(ret_bytes + at, 0, size - at);
-    return size;
+    return bytes;
 }
 
 int direct_io_write(struct block_store *store,
@@ -136,18 +133,24 @@ int direct_io_write(struct block_store *store,
                     const struct block_payload *payload)
 {
     struct record_place place = { segment->salt, offset };
-    struct buf *buf = direct_buf_new();
-    int fd = buf != nullptr ? open_direct(store, segment) : -1;
+    uint32_t end = record_header_size(record->length) + record->length;
+    uint32_t size = direct_align(end);
+    struct buf *buf;
+    uint8_t *bytes = align_payload(payload, &buf);
+    int fd = bytes != nullptr ? open_direct(store, segment) : -1;
     int rc = -EINVAL;
 
-    assert(offset % DIRECT_ALIGN == 0);
+    assert(offset % DIRECT_ALIGN == 0 && record->length == payload->length);
     if (fd >= 0) {
-        uint32_t size = assemble(record, &place, payload, buf->data);
-        struct iovec iov = { buf->data, size };
+        struct iovec iov = { bytes, size };
         uint64_t n_syncs_ended = store->direct.n_syncs_ended;
-        int64_t begin_ns = clock_mono_ns();
-        ssize_t n = store->disk->write(store->disk, fd, &iov, 1, (off_t)offset);
+        int64_t begin_ns;
+        ssize_t n;
 
+        record_encode(record, &place, bytes);
+        memset(bytes + end, 0, size - end);
+        begin_ns = clock_mono_ns();
+        n = store->disk->write(store->disk, fd, &iov, 1, (off_t)offset);
         if (n == (ssize_t)size) {
             direct_io_note_write(&store->direct, size,
                                  clock_mono_ns() - begin_ns, n_syncs_ended);

@@ -16,10 +16,14 @@
 #include <grpc/slice.h>
 
 #include "common/clock.h"
+#include "common/rpc/express/express_payload.h"
 #include "common/rpc/rpc_message.h"
 
 /* A frame of up to this size takes one read. */
 constexpr unsigned START_SIZE = 4608;
+
+/* Only a request of this size is worth express_payload_place(). */
+constexpr unsigned PLACED_SIZE_MIN = 64u << 10;
 
 constexpr size_t SIZE_SIZE = sizeof(uint32_t);
 
@@ -67,6 +71,11 @@ struct express_wire {
     struct output out;
     struct input in;
 };
+
+static struct {
+    const struct rpc_method *_Atomic method; /* set last; NULL: there is none */
+    express_payload_cb *_Atomic place;
+} placing;
 
 static int note_result(struct express_wire *wire, int rc)
 {
@@ -121,12 +130,53 @@ static void drop_start(struct input *in, size_t size)
     memmove(in->start, in->start + size, in->start_size);
 }
 
-/* Receive the first eight bytes of a frame. */
+void express_payload_place(const struct rpc_method *method,
+                           express_payload_cb *place)
+{
+    assert(placing.method == nullptr || placing.method == method);
+    placing.place = place;
+    placing.method = method;
+}
+
+/* Allocate the body of a large request, which has filled `in->start`. */
+static grpc_slice place_body(const struct input *in,
+                             size_t size,
+                             size_t text_size)
+{
+    const struct rpc_method *method = placing.method;
+    size_t message_at = sizeof(struct header) + text_size;
+    const uint8_t *body = in->start + SIZE_SIZE;
+    struct buf *buf = nullptr;
+    size_t payload_size = 0;
+    size_t offset = 0;
+
+    assert(in->start_size == START_SIZE && size >= START_SIZE);
+    if (method != nullptr && strlen(method->path) == text_size &&
+        memcmp(method->path, body + sizeof(struct header), text_size) == 0) {
+        payload_size = rpc_message_peek_bulk(
+            body + message_at, START_SIZE - SIZE_SIZE - message_at,
+            size - message_at);
+    }
+    if (payload_size > 0) {
+        buf = placing.place(payload_size, &offset);
+    }
+    if (buf == nullptr || offset < size - payload_size) {
+        buf_unref(buf);
+        return grpc_slice_malloc(size);
+    }
+    assert(offset + payload_size <= buf->size);
+    return grpc_slice_new_with_user_data(buf->data + offset + payload_size -
+                                             size,
+                                         size, rpc_message_unref_buf, buf);
+}
+
+/* Receive the first bytes of a frame, and allocate its body. */
 static int begin_frame(struct express_wire *wire, bool *ret_is_heartbeat)
 {
     struct input *in = &wire->in;
     struct header header;
     uint32_t size;
+    bool is_large;
     int rc = fill_start(wire, SIZE_SIZE + sizeof header);
 
     if (rc != 0) {
@@ -140,12 +190,18 @@ static int begin_frame(struct express_wire *wire, bool *ret_is_heartbeat)
             MIN(EXPRESS_TEXT_MAX, size - sizeof header)) {
         return -EBADMSG;
     }
+    is_large = wire->is_server && size >= PLACED_SIZE_MIN;
+    rc = is_large ? fill_start(wire, START_SIZE) : 0;
+    if (rc != 0) {
+        return rc;
+    }
     *ret_is_heartbeat =
         size == sizeof header && le16toh(header.status) == HEARTBEAT_STATUS;
     in->n_received = MIN(size, in->start_size - SIZE_SIZE);
     if (!*ret_is_heartbeat) {
         in->body_size = size;
-        in->body = grpc_slice_malloc(size);
+        in->body = is_large ? place_body(in, size, le16toh(header.text_size))
+                            : grpc_slice_malloc(size);
         memcpy(GRPC_SLICE_START_PTR(in->body), in->start + SIZE_SIZE,
                in->n_received);
     }

@@ -11,6 +11,7 @@
 #include "common/clock.h"
 #include "common/container.h"
 #include "common/log.h"
+#include "common/rpc/express/express_payload.h"
 #include "common/rpc/rpc_metrics.h"
 #include "common/thread/backoff.h"
 #include "common/thread/lock_guard.h"
@@ -19,6 +20,7 @@
 #include "proto/space.pb-c.h"
 #include "storaged/block/block_aside.h"
 #include "storaged/block/block_compact.h"
+#include "storaged/block/direct_buf.h"
 #include "storaged/block/direct_io.h"
 #include "storaged/block/disk_scheduler.h"
 #include "storaged/block/service/background_gets.h"
@@ -731,6 +733,7 @@ void block_service_bind(struct block_service *service,
                         struct rpc_bindings *bindings)
 {
     RPC_BIND_ALL(bindings, RPCS_OF_BLOCK_SERVICE, service);
+    express_payload_place(&rpc_block_put_block, direct_buf_place);
 }
 
 void block_service_free(struct block_service *service)

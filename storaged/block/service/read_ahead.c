@@ -25,7 +25,6 @@
 #include "storaged/block/block_get.h"
 #include "storaged/block/block_span.h"
 #include "storaged/block/block_state.h"
-#include "storaged/block/direct_buf.h"
 #include "storaged/block/direct_io.h"
 
 constexpr unsigned STREAMS_MAX = 256;
@@ -574,7 +573,6 @@ static int64_t step(void *context)
     struct turn turn;
 
     if (!begin_turn(ahead, &turn)) {
-        direct_buf_trim();
         return has_streams ? IDLE_MS / 4 : WORKER_NO_TIMER;
     }
     find_rows(ahead, &turn);
