@@ -2,6 +2,7 @@ gateway_sources += files(
   'auth.c',
   'aws_chunked.c',
   'body_source.c',
+  'digest_lane.c',
   'form_data.c',
   'payload.c',
   'post_form.c',

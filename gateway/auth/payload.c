@@ -8,6 +8,7 @@
 #include "common/encoding.h"
 
 #include "gateway/auth/body_source.h"
+#include "gateway/auth/digest_lane.h"
 #include "gateway/auth/users.h"
 #include "gateway/http/text.h"
 #include "gateway/protocol/xml_schema.h"
@@ -33,6 +34,8 @@ struct payload {
     /* What is being computed. The digests are owned, and NULL if not needed. */
     struct digest *sha256_state;
     struct digest *md5_state;
+    struct digest_lane
+        *md5_lane; /* owned; NULL: this thread computes the MD5 */
     struct s3_checksum_state checksum_state;
     struct payload_summary summary;
 };
@@ -183,6 +186,7 @@ static void close_payload(void *object)
 {
     struct payload *payload = object;
 
+    digest_lane_free(payload->md5_lane);
     digest_free(payload->sha256_state);
     digest_free(payload->md5_state);
     s3_checksum_close(&payload->checksum_state);
@@ -266,6 +270,8 @@ static enum s3_error verify_digests(struct s3_request *request)
     uint8_t sha256[DIGEST_SHA256_SIZE] = { 0 };
     int rc = s3_checksum_finish(&payload->checksum_state, &summary->checksum);
 
+    digest_lane_free(payload->md5_lane);
+    payload->md5_lane = nullptr;
     if (rc == 0 && payload->md5_state != nullptr) {
         rc = digest_finish(payload->md5_state, summary->md5);
     }
@@ -325,6 +331,24 @@ static enum s3_error end(struct s3_request *request)
 
 /* ------------------------------------------------------------------ reading */
 
+/* A body of unknown size must first prove to be long. */
+static void update_md5(struct payload *payload, const void *data, size_t size)
+{
+    uint64_t total = payload->source->size;
+    uint64_t expected = total != HTTP_SIZE_UNKNOWN
+                            ? total - payload->summary.size
+                            : payload->summary.size;
+
+    if (payload->md5_lane == nullptr && expected >= DIGEST_LANE_SIZE_MIN) {
+        payload->md5_lane = digest_lane_new(payload->md5_state);
+    }
+    if (payload->md5_lane != nullptr) {
+        digest_lane_update(payload->md5_lane, data, size);
+    } else {
+        digest_update(payload->md5_state, data, size);
+    }
+}
+
 enum s3_error payload_read(struct s3_request *request,
                            size_t size_max,
                            const void **ret_data,
@@ -354,7 +378,7 @@ enum s3_error payload_read(struct s3_request *request,
         return fail_too_large(request);
     }
     if (payload->md5_state != nullptr) {
-        digest_update(payload->md5_state, *ret_data, *ret_size);
+        update_md5(payload, *ret_data, *ret_size);
     }
     if (payload->sha256_state != nullptr) {
         digest_update(payload->sha256_state, *ret_data, *ret_size);

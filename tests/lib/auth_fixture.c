@@ -123,18 +123,19 @@ static struct http_request *parse(struct arena *arena,
 }
 
 static enum s3_error read_payload(struct auth_outcome *outcome,
-                                  size_t piece_size)
+                                  const struct auth_trial *trial)
 {
     struct s3_request *request = outcome->request;
     struct text text = { .arena = request->arena };
-    enum s3_error error =
-        payload_begin(request, S3_CHECKSUM_NONE, AUTH_FIXTURE_SIZE_MAX);
+    enum s3_error error = payload_begin(
+        request, S3_CHECKSUM_NONE,
+        trial->size_max != 0 ? trial->size_max : AUTH_FIXTURE_SIZE_MAX);
 
     while (error == S3_OK) {
         const void *data;
         size_t size;
 
-        error = payload_read(request, piece_size, &data, &size);
+        error = payload_read(request, trial->piece_size, &data, &size);
         if (error == S3_OK && size == 0) {
             outcome->data = text_get(&text);
             outcome->summary = *payload_summary(request);
@@ -165,7 +166,7 @@ struct auth_outcome auth_fixture_run(struct arena *arena,
     }
     if (outcome.error == S3_OK && request->key != nullptr &&
         strcmp(request->http->method, "GET") != 0) {
-        outcome.error = read_payload(&outcome, trial.piece_size);
+        outcome.error = read_payload(&outcome, &trial);
     }
     return outcome;
 }

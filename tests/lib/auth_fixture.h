@@ -17,7 +17,7 @@
 /* The time of the examples of Signature V4: 2013-05-24T00:00:00Z. */
 constexpr int AUTH_FIXTURE_TIME_S = 1369353600;
 
-/* The largest payload that is accepted. */
+/* The largest payload that is accepted by default. */
 constexpr unsigned AUTH_FIXTURE_SIZE_MAX = 1u << 20;
 
 struct auth_trial {
@@ -26,6 +26,7 @@ struct auth_trial {
     const char *bytes;
     size_t size;        /* 0: `bytes` is a string */
     size_t piece_size;  /* in which the body arrives and is read; 0: at once */
+    size_t size_max;    /* of the payload; 0: AUTH_FIXTURE_SIZE_MAX */
     int64_t time_s;     /* 0: AUTH_FIXTURE_TIME_S */
     const char *region; /* the only one accepted; NULL: any */
 };

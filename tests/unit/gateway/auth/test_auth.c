@@ -1,9 +1,11 @@
 /* Signatures, payloads and forms. The signed requests are the examples in the
  * Amazon S3 API reference. */
 #include <string.h>
+#include <unistd.h>
 
 #include <check.h>
 
+#include "common/crypto/digest.h"
 #include "common/encoding.h"
 #include "tests/lib/auth_fixture.h"
 #include "tests/run_suite.h"
@@ -442,6 +444,88 @@ START_TEST(policy_expires_and_covers_every_content_type)
 }
 END_TEST
 
+/* -------------------------------------------------------------- long bodies */
+
+static thread_local size_t n_hashed_here;
+
+typeof(digest_update) __real_digest_update, __wrap_digest_update;
+typeof(sysconf) __real_sysconf, __wrap_sysconf;
+
+void __wrap_digest_update(struct digest *digest, const void *data, size_t size)
+{
+    n_hashed_here += size;
+    __real_digest_update(digest, data, size);
+}
+
+long __wrap_sysconf(int name)
+{
+    return name == _SC_NPROCESSORS_ONLN ? 2 : __real_sysconf(name);
+}
+
+/* Upload `size` bytes after `head`, and check their MD5 if that succeeds. */
+static enum s3_error upload(const char *head, size_t size, size_t piece_size)
+{
+    char *bytes = arena_reserve(&arena, strlen(head) + size + 1);
+    char *body = stpcpy(bytes, head);
+    uint8_t md5[DIGEST_MD5_SIZE];
+    struct auth_outcome outcome;
+
+    for (size_t i = 0; i < size; i++) {
+        body[i] = (char)(i * 7 + i / 251);
+    }
+    ck_assert_int_eq(digest_compute(DIGEST_MD5, body, size, md5), 0);
+    n_hashed_here = 0;
+    outcome = auth_fixture_run(&arena,
+                               (struct auth_trial){ .bytes = bytes,
+                                                    .size = strlen(head) + size,
+                                                    .piece_size = piece_size,
+                                                    .size_max = 16u << 20 });
+    if (outcome.error == S3_OK) {
+        ck_assert_mem_eq(outcome.summary.md5, md5, sizeof md5);
+    }
+    return outcome.error;
+}
+
+#define PLAIN_PUT "PUT /bucket/key\nContent-Length: 1\n"
+
+START_TEST(another_thread_computes_the_md5_of_a_long_body)
+{
+    static const size_t sizes[] = { 4u << 20, (7u << 20) + 4321 };
+    static const size_t piece_sizes[] = { 1000, 65536, 2500000 };
+
+    ck_assert_int_eq(upload(PLAIN_PUT "\n", sizes[_i % 2], piece_sizes[_i / 2]),
+                     S3_OK);
+    ck_assert_uint_lt(n_hashed_here, 256u << 10);
+    ck_assert_int_eq(upload(PLAIN_PUT "\n", 1000000, piece_sizes[_i / 2]),
+                     S3_OK);
+    ck_assert_uint_eq(n_hashed_here, 1000000);
+}
+END_TEST
+
+/* The second body ends within its only chunk. */
+START_TEST(a_failed_upload_leaves_that_thread_to_the_next)
+{
+    ck_assert_int_eq(upload(PLAIN_PUT
+                            "Content-MD5: 1B2M2Y8AsgTpgAmY7PhCfg==\n\n",
+                            3u << 20, 65536),
+                     S3_BAD_DIGEST);
+    ck_assert_uint_eq(n_hashed_here, 0);
+    ck_assert_int_eq(
+        upload(PLAIN_PUT
+               "x-amz-content-sha256: STREAMING-UNSIGNED-PAYLOAD-TRAILER\n"
+               "x-amz-decoded-content-length: 8388608\n\n800000\r\n",
+               3u << 20, 65536),
+        S3_INCOMPLETE_BODY);
+    ck_assert_uint_eq(n_hashed_here, 0);
+    /* That request still has the only lane. */
+    ck_assert_int_eq(upload(PLAIN_PUT "\n", 3u << 20, 65536), S3_OK);
+    ck_assert_uint_eq(n_hashed_here, 3u << 20);
+    arena_close(&arena);
+    ck_assert_int_eq(upload(PLAIN_PUT "\n", 3u << 20, 65536), S3_OK);
+    ck_assert_uint_eq(n_hashed_here, 0);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("auth");
@@ -461,6 +545,10 @@ int main(void)
     tcase_add_loop_test(tcase, truncated_body_is_never_accepted, 0, 2);
     tcase_add_loop_test(tcase, policy_has_the_right_result, 0, COUNT(policies));
     tcase_add_test(tcase, policy_expires_and_covers_every_content_type);
+    tcase_add_loop_test(tcase, another_thread_computes_the_md5_of_a_long_body,
+                        0, 6);
+    tcase_add_test(tcase, a_failed_upload_leaves_that_thread_to_the_next);
+    tcase_set_timeout(tcase, 60);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
