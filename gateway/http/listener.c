@@ -5,6 +5,7 @@
 #include <poll.h>
 #include <unistd.h>
 
+#include "common/rpc/express/express_pacing.h"
 #include "common/rpc_address.h"
 
 /* The pause after a failure to accept, such as for lack of descriptors. */
@@ -34,6 +35,7 @@ static int64_t accept_one(void *context)
     if (fd < 0) {
         return errno == EAGAIN || errno == ECONNABORTED ? 0 : RETRY_MS;
     }
+    express_pacing_accept(fd);
     listener->on_accept(listener->context, fd, &peer.any, size);
     connection_set_wait_for_arrival(listener->connections);
     return 0;
@@ -74,6 +76,7 @@ int listener_start(struct listener *listener,
         (void)close(listener->fd);
         return rpc_address_diagnose(address, msg);
     }
+    express_pacing_listen(listener->fd);
     rc = worker_start(&listener->acceptor, "http-accept", accept_one, listener,
                       0);
     if (rc != 0) {

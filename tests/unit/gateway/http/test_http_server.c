@@ -2,6 +2,7 @@
 #include <arpa/inet.h>
 #include <errno.h>
 #include <microhttpd.h>
+#include <netinet/tcp.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -84,6 +85,15 @@ static void fail_slowly(struct http_request *http)
     s3_reply_error(&request, S3_INVALID_PART);
 }
 
+static void name_congestion_control(struct http_request *request)
+{
+    char *name = arena_alloc(request->arena, 16);
+
+    (void)getsockopt(request->connection->fd, IPPROTO_TCP, TCP_CONGESTION, name,
+                     &(socklen_t){ 15 });
+    http_respond(request, 200, name, strlen(name));
+}
+
 static void handle(void *, struct http_request *request)
 {
     const char *path = request->path;
@@ -106,6 +116,8 @@ static void handle(void *, struct http_request *request)
         stream(request, STREAM_SIZE, STREAM_SIZE - 1);
     } else if (strcmp(path, "/unreadable") == 0) {
         stream(request, STREAM_SIZE, 0);
+    } else if (strcmp(path, "/congestion") == 0) {
+        name_congestion_control(request);
     } else if (strcmp(path, "/slow") == 0) {
         fail_slowly(request);
     } else {
@@ -483,6 +495,14 @@ START_TEST(an_unread_download_makes_room)
 }
 END_TEST
 
+START_TEST(a_connection_on_loopback_is_not_paced)
+{
+    (void)expect(open_with("GET /congestion HTTP/1.1\r\nHost: a\r\n"
+                           "Connection: close\r\n\r\n"),
+                 "200", "reno");
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("http_server");
@@ -513,6 +533,7 @@ int main(void)
     tcase_add_test(tcase, only_a_refused_request_is_cut_while_there_is_room);
     tcase_add_test(tcase, a_trickling_body_makes_room);
     tcase_add_test(tcase, an_unread_download_makes_room);
+    tcase_add_test(tcase, a_connection_on_loopback_is_not_paced);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
