@@ -2,6 +2,7 @@
 
 The systems take turns in each round, each time with a new, empty filesystem.
 'scripts/bench copies' runs only rsync and cp on real trees, with TLS, beside passthrough_ll.
+'scripts/bench streams' runs one large file with TLS: beside the nodes, apart, and on hard disks.
 'scripts/bench disks' measures Gabion alone on emulated hard disks, with workloads of its own.
 'scripts/bench wide' compares 8+4 with 4+2, on twelve nodes.
 'scripts/bench latency' compares small operations with the least that FUSE and TLS cost.
@@ -24,15 +25,15 @@ from benchmark.copies import COPIES
 from benchmark.disks import DISK_WORKLOADS, HardDisks
 from benchmark.options import add_common_options, positive
 from benchmark.report import Results, baseline_of
-from benchmark.systems import (TOP, Gabion, GabionInotify, GabionTls, GabionWatch, Gluster,
-                               Passthrough, System, admit_users, run)
+from benchmark.systems import (TOP, Gabion, GabionApart, GabionInotify, GabionTls, GabionWatch,
+                               Gluster, Passthrough, System, admit_users, run)
 from benchmark.turns import BASELINE_PORT, groups, take_turns
 from benchmark.wide import WIDE_LAYOUTS, TwelveNodes
 from benchmark.workloads import WORKLOADS, Job, Row
 
 PEERS: dict[str, Callable[[str, Path], System]] = {
     "Gabion-TLS": GabionTls, "GlusterFS": Gluster, "CephFS": Ceph, "passthrough_ll": Passthrough,
-    "Gabion-watch": GabionWatch, "Gabion-inotify": GabionInotify}
+    "Gabion-apart": GabionApart, "Gabion-watch": GabionWatch, "Gabion-inotify": GabionInotify}
 PEER_WORKLOADS = WORKLOADS | COPIES | APPLICATIONS
 
 
@@ -42,12 +43,14 @@ def parse_arguments() -> argparse.Namespace:
     on_disks = "disks" in sys.argv[1:2]
     is_wide = "wide" in sys.argv[1:2]
     is_copies = "copies" in sys.argv[1:2]
+    is_streams = "streams" in sys.argv[1:2]
     workloads = list(DISK_WORKLOADS) if on_disks else list(PEER_WORKLOADS)
     peers = [] if on_disks or is_wide else list(PEERS)
-    parser.set_defaults(on_disks=on_disks, is_wide=is_wide, is_copies=is_copies)
+    parser.set_defaults(on_disks=on_disks, is_wide=is_wide, is_streams=is_streams,
+                        first="Gabion-TLS" if is_copies or is_streams else "Gabion")
     add_common_options(parser, workloads, size_mib=512, seconds=10)
-    add("--peers", nargs="*", choices=peers, default=peers[:-2],
-        help="systems to compare with; default: all but the last two")
+    add("--peers", nargs="*", choices=peers, default=peers[:-3],
+        help="systems to compare with; default: all but the last three")
     add("--files", type=positive, default=1000,
         help="files or operations in a row; default: %(default)s")
     add("--scale", type=positive, default=1,
@@ -59,23 +62,25 @@ def parse_arguments() -> argparse.Namespace:
         parser.set_defaults(only=["large"])
     if is_copies:
         parser.set_defaults(only=list(COPIES), peers=["passthrough_ll"])
-    arguments = parser.parse_args(sys.argv[2 if on_disks or is_wide or is_copies else 1:])
+    if is_streams:
+        parser.set_defaults(only=["large"], peers=["Gabion-apart"])
+    has_command = on_disks or is_wide or is_copies or is_streams
+    arguments = parser.parse_args(sys.argv[2 if has_command else 1:])
     if is_wide and arguments.baseline:
         parser.error("wide takes no --baseline: its baseline is 4+2")
-    if arguments.user and (on_disks or is_wide):
-        parser.error("disks and wide take no --user")
+    if arguments.user and (on_disks or is_wide or is_streams):
+        parser.error("disks, streams and wide take no --user")
     if "large" in arguments.only and arguments.files > arguments.size * 256:
         parser.error("the large file has fewer 4 KiB pages than --files; raise --size")
     return arguments
 
 
 def system_names(arguments: argparse.Namespace) -> list[str]:
-    """The baseline follows Gabion, and also Gabion-TLS."""
+    """Each system is followed by its baseline, if it has one."""
     if arguments.is_wide:
         return list(WIDE_LAYOUTS)
     names = []
-    first = "Gabion-TLS" if arguments.is_copies else "Gabion"
-    for name in dict.fromkeys([first, *arguments.peers]):
+    for name in dict.fromkeys([arguments.first, *arguments.peers]):
         names.append(name)
         if arguments.baseline and (baseline := baseline_of(name)):
             names.append(baseline)
@@ -85,14 +90,15 @@ def system_names(arguments: argparse.Namespace) -> list[str]:
 def make_system(name: str, directory: Path, arguments: argparse.Namespace) -> System:
     if name in WIDE_LAYOUTS:
         return TwelveNodes(name, directory)
-    if name in PEERS:
-        return PEERS[name](name, directory)
+    is_baseline = name.startswith("baseline")
     if arguments.on_disks:
-        return HardDisks(name, directory, TOP / "build" if name == "Gabion" else arguments.baseline)
-    if name == "Gabion":
-        return Gabion(name, directory)
-    kind = GabionTls if name == "baseline-TLS" else Gabion
-    return kind(name, directory, arguments.baseline, BASELINE_PORT)
+        disks = HardDisks(name, directory, arguments.baseline if is_baseline else TOP / "build")
+        disks.has_tls = name.endswith("TLS")
+        return disks
+    if is_baseline:
+        kind = {"baseline-TLS": GabionTls, "baseline-apart": GabionApart}.get(name, Gabion)
+        return kind(name, directory, arguments.baseline, BASELINE_PORT)
+    return PEERS.get(name, Gabion)(name, directory)
 
 
 def run_workloads(system: System, arguments: argparse.Namespace) -> Iterator[Row]:
@@ -115,6 +121,18 @@ def run_group(names: list[str], arguments: argparse.Namespace, results: Results)
         take_turns(runs, results)
 
 
+def measure(arguments: argparse.Namespace) -> Results:
+    """Run all rounds, and print their table."""
+    results = Results(system_names(arguments))
+    for number in range(arguments.rounds):
+        # Emulated disks set their own pace, and take processor time even while they are idle.
+        for names in ([[name] for name in results.systems] if arguments.on_disks
+                      else groups(results.systems, number)):
+            run_group(names, arguments, results)
+    print(results.table(), flush=True)
+    return results
+
+
 def main() -> None:
     if sys.argv[1:2] == ["latency"]:
         latency.main(sys.argv[2:])
@@ -127,15 +145,13 @@ def main() -> None:
         Gabion.user = arguments.user
         with tempfile.TemporaryDirectory() as directory:
             admit_users(Path(directory))
-    results = Results(system_names(arguments))
-    for number in range(arguments.rounds):
-        # Emulated disks set their own pace, and take processor time even while they are idle.
-        for names in ([[name] for name in results.systems] if arguments.on_disks
-                      else groups(results.systems, number)):
-            run_group(names, arguments, results)
-    print(results.table())
+    results = measure(arguments)
     if arguments.chart:
         results.write_chart(arguments.chart)
+    if arguments.is_streams:
+        print("\nOn hard disks:\n")
+        vars(arguments).update(on_disks=True, only=["stream"], peers=[])
+        measure(arguments)
 
 
 if __name__ == "__main__":

@@ -16,7 +16,8 @@ def rounded(rate: float) -> str:
 
 def baseline_of(system: str) -> str | None:
     """The name that another build has in the same configuration."""
-    return system.replace("Gabion", "baseline") if system in ("Gabion", "Gabion-TLS") else None
+    has_one = system in ("Gabion", "Gabion-TLS", "Gabion-apart")
+    return system.replace("Gabion", "baseline") if has_one else None
 
 
 def markdown(columns: list[str], rows: list[list[str]]) -> str:

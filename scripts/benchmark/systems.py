@@ -38,9 +38,11 @@ def cpu_seconds(pids: Iterable[str]) -> float:
     return ticks / os.sysconf("SC_CLK_TCK")
 
 
-def server_seconds() -> float:
-    """The CPU time of all other processes of the pid namespace: the servers and the client."""
-    return cpu_seconds({path.name for path in Path("/proc").glob("[0-9]*")} - {str(os.getpid())})
+def machine_seconds() -> float:
+    """The CPU time of the whole machine, which includes the kernel's threads."""
+    with open("/proc/stat") as stat:
+        user, nice, system, _, _, irq, softirq = map(int, stat.readline().split()[1:8])
+    return (user + nice + system + irq + softirq) / os.sysconf("SC_CLK_TCK")
 
 
 def drop_kernel_caches() -> None:
@@ -105,6 +107,7 @@ class Gabion(System):
     """Six nodes with the default 4+2 policy, without TLS."""
 
     user = 0  # runs the nodes and mounts the filesystem; the workloads are still root's
+    has_tls = False
 
     def __init__(self, name: str, directory: Path, build: Path = TOP / "build",
                  port: int = 7700) -> None:
@@ -112,26 +115,28 @@ class Gabion(System):
         self.build = build
         self.port = port
         self.address = f"127.0.0.1:{port + 1}"
+        self.enter: list[object] = []  # precedes the command that mounts
 
     def cluster(self, *arguments: object) -> str:
         as_user = ["setpriv", "--reuid", self.user, "--regid", self.user, "--clear-groups"]
-        return run(*(as_user if self.user else []), TOP / "scripts/dev-cluster",
+        return run(*(self.enter if arguments[0] == "mount" else []),
+                   *(as_user if self.user else []), TOP / "scripts/dev-cluster",
                    "--build", self.build, "--port", self.port,
-                   "--dir", self.directory / "cluster", *arguments)
+                   "--dir", self.directory / "cluster", *(["--tls"] if self.has_tls else []),
+                   *arguments)
 
     def pids(self) -> list[str]:
         return self.cluster("pids").split()
 
     def gabion(self, command: str) -> None:
-        run_until_it_works(self.build / "ctl/gabion", command, "--cluster", self.address)
-
-    def up(self, *options: str) -> None:
-        if self.user:
-            run("chown", "-R", self.user, self.directory)
-        self.cluster("up", *options)
+        identity = ["--identity", self.directory / "cluster/identities/admin.pem"]
+        run_until_it_works(self.build / "ctl/gabion", command, "--cluster", self.address,
+                           *(identity if self.has_tls else []))
 
     def start(self) -> None:
-        self.up()
+        if self.user:
+            run("chown", "-R", self.user, self.directory)
+        self.cluster("up")
         self.gabion("status")
 
     def mount(self) -> None:
@@ -145,12 +150,36 @@ class Gabion(System):
 
 
 class GabionTls(Gabion):
-    """As Gabion, with TLS on all connections."""
+    """As Gabion, with TLS."""
+
+    has_tls = True
+
+
+class GabionApart(GabionTls):
+    """The mount has another network namespace, so all its connections are encrypted."""
 
     def start(self) -> None:
-        self.up("--tls")
-        run_until_it_works("env", f"GABION_IDENTITY={self.directory}/cluster/identities/admin.pem",
-                           self.build / "ctl/gabion", "status", "--cluster", self.address)
+        link, subnet = f"veth{self.port}", f"10.98.{self.port // 100}"
+        self.cluster("init")
+        conf = self.directory / "cluster/cluster.conf"
+        conf.write_text(conf.read_text().replace("127.0.0.1", f"{subnet}.1"))
+        self.address = f"{subnet}.1:{self.port + 1}"
+        run("ip", "link", "add", link, "type", "veth", "peer", "far")
+        run("ip", "address", "add", f"{subnet}.1/24", "dev", link)
+        run("ip", "link", "set", link, "up")
+        super().start()
+        network = self.directory / "network"
+        network.touch()
+        run("unshare", f"--net={network}", "true")
+        self.enter = ["nsenter", f"--net={network}"]
+        run("ip", "link", "set", "far", "netns", network)
+        run(*self.enter, "ip", "address", "add", f"{subnet}.2/24", "dev", "far")
+        run(*self.enter, "ip", "link", "set", "far", "up")
+
+    def stop(self) -> None:
+        super().stop()
+        run("ip", "link", "delete", f"veth{self.port}")
+        run("umount", self.directory / "network")
 
 
 class GabionWatch(Gabion):

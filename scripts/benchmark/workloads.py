@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from benchmark.systems import System, run, server_seconds
+from benchmark.systems import System, machine_seconds, run
 
 MIB = 1 << 20
 NOISE = os.urandom(MIB)
@@ -43,11 +43,11 @@ class Job:
         self.system.drop_caches()
         for path in self.scratch.glob("tree/*/*"):  # the source of a copy is not under test
             path.read_bytes()
-        cpu_start, start = server_seconds(), time.monotonic()
+        cpu_start, start = machine_seconds(), time.monotonic()
         work()
         if sync is not None:
             run("sync", sync)
-        return Row(name, unit, amount / (time.monotonic() - start), server_seconds() - cpu_start)
+        return Row(name, unit, amount / (time.monotonic() - start), machine_seconds() - cpu_start)
 
 
 def write_file(path: Path, size: int, syncs: bool = False) -> None:

@@ -94,6 +94,9 @@ class Connection:
     def call(self, request: bytes, body: bytes | memoryview = b"") -> bytes:
         """Send a request and return the body of its response."""
         self.send(request, body)
+        return self.await_body()
+
+    def await_body(self) -> bytes:
         while not self.receive() or (response := self.body()) is None:
             pass
         return response

@@ -1,10 +1,13 @@
-"""One large object: a multipart upload, a download in ranges and a download in one request.
+"""One large object: uploads in one request and in parts, downloads in ranges and in one request.
 
-All downloaded bytes are compared. Caches are not dropped.
+All downloaded bytes are compared. The server's files leave the page cache before each download.
 """
+import contextlib
+import os
 import random
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 from benchmark.s3.bucket import Bucket, xml_text
 from benchmark.s3.connection import Connection
@@ -12,6 +15,7 @@ from benchmark.s3.stopwatch import Stopwatch
 from benchmark.workloads import MIB, Row
 
 KEY = "large"
+WHOLE_KEY = "whole"
 PART_MIB = 8
 PART_SIZE = PART_MIB * MIB
 N_CONNECTIONS = 4
@@ -36,6 +40,17 @@ class LargeObject:
         with ThreadPoolExecutor(N_CONNECTIONS) as threads:
             list(threads.map(run_thread, range(N_CONNECTIONS)))
 
+    def body_of(self, part: int) -> memoryview:
+        return memoryview(self.noise)[part * SHIFT:][:PART_SIZE]
+
+    def put_whole(self) -> None:
+        with Connection(self.bucket.port) as connection:
+            size = len(self.parts) * PART_SIZE
+            connection.send(self.bucket.request("PUT", WHOLE_KEY, length=size))
+            for part in self.parts:
+                connection.socket.sendall(self.body_of(part))
+            connection.await_body()
+
     def upload(self) -> float:
         """Return the milliseconds that CompleteMultipartUpload took."""
         upload_id = xml_text(self.bucket.call("POST", KEY, {"uploads": ""})[0], "UploadId")
@@ -43,8 +58,7 @@ class LargeObject:
 
         def put_part(connection: Connection, part: int) -> None:
             query = {"partNumber": part + 1, "uploadId": upload_id}
-            body = memoryview(self.noise)[part * SHIFT:][:PART_SIZE]
-            connection.call(self.bucket.request("PUT", KEY, query, PART_SIZE), body)
+            connection.call(self.bucket.request("PUT", KEY, query, PART_SIZE), self.body_of(part))
             etags[part] = connection.header("etag")
 
         self.for_each_part(put_part)
@@ -61,7 +75,7 @@ class LargeObject:
 
     def get_whole(self) -> None:
         with Connection(self.bucket.port) as connection:
-            self.download(connection, self.bucket.request("GET", KEY), self.parts)
+            self.download(connection, self.bucket.request("GET", WHOLE_KEY), self.parts)
 
     def download(self, connection: Connection, request: bytes, parts: Sequence[int]) -> None:
         """Compare the response with `parts` as it arrives."""
@@ -85,8 +99,16 @@ class LargeObject:
                 data = buffer[:0]
 
 
-def large_object(bucket: Bucket, size_mib: int) -> Iterator[Row]:
-    """`size_mib` is a multiple of PART_MIB. The rate of the upload includes its completion."""
+def evict(directory: Path) -> None:
+    for folder, _, names in os.walk(directory):
+        for name in names:
+            with contextlib.suppress(OSError), open(Path(folder, name)) as file:
+                os.fdatasync(file.fileno())
+                os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+
+
+def large_object(bucket: Bucket, directory: Path, size_mib: int) -> Iterator[Row]:
+    """`size_mib` is a multiple of PART_MIB. The rate of an upload includes its completion."""
     large = LargeObject(bucket, size_mib // PART_MIB)
     size, megabytes = f"{size_mib:,} MiB", size_mib * MIB / 1e6
 
@@ -95,11 +117,19 @@ def large_object(bucket: Bucket, size_mib: int) -> Iterator[Row]:
     yield stopwatch.row(f"PUT {size} in parts, {N_CONNECTIONS} connections", "MB/s", megabytes)
     yield Row("CompleteMultipartUpload", "ms", complete_ms)
 
+    evict(directory)
+    stopwatch = Stopwatch()
+    large.put_whole()
+    yield stopwatch.row(f"PUT {size} in one request", "MB/s", megabytes)
+
+    evict(directory)
     stopwatch = Stopwatch()
     large.for_each_part(large.get_range)
     yield stopwatch.row(f"GET {size} in ranges, {N_CONNECTIONS} connections", "MB/s", megabytes)
 
+    evict(directory)
     stopwatch = Stopwatch()
     large.get_whole()
     yield stopwatch.row(f"GET {size} in one request", "MB/s", megabytes)
     bucket.call("DELETE", KEY)
+    bucket.call("DELETE", WHOLE_KEY)

@@ -57,14 +57,14 @@ def parse_arguments() -> argparse.Namespace:
     return arguments
 
 
-def run_workloads(bucket: Bucket, arguments: argparse.Namespace) -> Iterator[Row]:
+def run_workloads(bucket: Bucket, directory: Path, arguments: argparse.Namespace) -> Iterator[Row]:
     bucket.call("PUT")
     if "small" in arguments.only:
         small = partial(small_objects, bucket, arguments.keys, arguments.seconds)
         yield from small(n_connections=1, with_listing=False)
         yield from small(n_connections=16, with_listing=True)
     if "large" in arguments.only:  # last, because freeing its space keeps the disk busy
-        yield from large_object(bucket, arguments.size)
+        yield from large_object(bucket, directory, arguments.size)
 
 
 def main() -> None:
@@ -87,7 +87,7 @@ def main() -> None:
                     state = stack.enter_context(
                         tempfile.TemporaryDirectory(prefix="gabion-bench.", dir=arguments.dir))
                     bucket = stack.enter_context(servers[name](Path(state).resolve()))
-                    runs[name] = run_workloads(bucket, arguments)
+                    runs[name] = run_workloads(bucket, Path(state), arguments)
                 take_turns(runs, results)
     print(results.table())
 
