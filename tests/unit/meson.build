@@ -414,7 +414,7 @@ wrapped = {
   'pace_peers': ['path_watch_distance_us', 'path_watch_find', 'rpc_client_node'],
   'identity_policy': ['users_find_id'],
   'auth': ['http_read', 'http_set_header', 'users_find_key', 'users_pace', 'digest_update', 'sysconf'],
-  'direct_buf': ['direct_buf_new', 'grpc_slice_malloc'],
+  'direct_buf': ['clock_mono_ms', 'direct_buf_new', 'grpc_slice_malloc', 'worker_start_shared'],
   'express_wire': ['send'],
   'disk_monitor': ['fdatasync'],
   'meta_admission': ['fstatvfs64'],

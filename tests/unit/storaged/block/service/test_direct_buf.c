@@ -14,6 +14,7 @@
 #include "storaged/block/block_state.h"
 #include "storaged/block/direct_buf.h"
 #include "storaged/block/service/block_service.h"
+#include "storaged/memory_budget.h"
 #include "tests/lib/block_fixture.h"
 #include "tests/lib/express_hook.h"
 #include "tests/run_suite.h"
@@ -209,20 +210,76 @@ START_TEST(buffers_keep_their_memory_only_through_a_short_pause)
 }
 END_TEST
 
+/* The test calls the step of the budget's job itself. */
+static worker_step *budget_step;
+static _Atomic int64_t skipped_ms;
+
+typeof(clock_mono_ms) __real_clock_mono_ms, __wrap_clock_mono_ms;
+typeof(worker_start_shared) __real_worker_start_shared,
+    __wrap_worker_start_shared;
+
+int64_t __wrap_clock_mono_ms(void)
+{
+    return __real_clock_mono_ms() + skipped_ms;
+}
+
+int __wrap_worker_start_shared(struct worker *worker,
+                               const char *name,
+                               worker_step *step,
+                               void *context,
+                               int64_t pause_ms)
+{
+    if (strcmp(name, "memory") != 0) {
+        return __real_worker_start_shared(worker, name, step, context,
+                                          pause_ms);
+    }
+    budget_step = step;
+    return 0;
+}
+
+static void pass_seconds(struct memory_budget *budget, int n)
+{
+    for (int i = 0; i < n; i++) {
+        skipped_ms += 1000;
+        (void)budget_step(budget);
+    }
+}
+
+START_TEST(an_idle_node_returns_its_buffers)
+{
+    struct memory_budget budget;
+    struct buf *buf;
+    uint8_t *data;
+
+    ck_assert_int_eq(memory_budget_start(&budget, 256u << 20), 0);
+    buf = direct_buf_new();
+    data = memset(buf->data, 1, DIRECT_BUF_SIZE);
+    buf_unref(buf);
+    pass_seconds(&budget, 5);
+    ck_assert(is_resident(data));
+    pass_seconds(&budget, 100);
+    ck_assert(!is_resident(data));
+    memory_budget_stop(&budget);
+    skipped_ms = 0;
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("direct_buf");
     TCase *puts = tcase_create("puts");
     TCase *memory = tcase_create("memory");
 
+    /* The budget must start before any database is opened. */
+    tcase_add_test(memory, an_idle_node_returns_its_buffers);
+    tcase_set_timeout(memory, 60);
+    tcase_add_loop_test(
+        memory, buffers_keep_their_memory_only_through_a_short_pause, -1, 3);
+    suite_add_tcase(suite, memory);
     tcase_add_checked_fixture(puts, start_node, stop_node);
     tcase_set_timeout(puts, 200);
     tcase_add_test(puts, a_block_is_written_from_where_it_was_received);
     tcase_add_test(puts, slow_senders_leave_buffers_for_other_blocks);
     suite_add_tcase(suite, puts);
-    tcase_set_timeout(memory, 60);
-    tcase_add_loop_test(
-        memory, buffers_keep_their_memory_only_through_a_short_pause, -1, 3);
-    suite_add_tcase(suite, memory);
     return run_suite(suite);
 }
