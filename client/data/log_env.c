@@ -53,7 +53,7 @@ static const struct log_env *choose_tier(const struct log_env *env)
     return env->policy.is_spilled &&
                    write_outage_effect(env->objio, &env->policy, nullptr) ==
                        OUTAGE_BLOCKS
-               ? env->hot
+               ? env->other_tier
                : env;
 }
 

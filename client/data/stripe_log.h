@@ -53,8 +53,8 @@ struct log_env {
      * those the env that it stands in for. */
     struct narrow_env *_Atomic *narrow REBUILT;
     const struct log_env *wide REBUILT;
-    /* Borrowed; only if the policy `is_spilled`. */
-    const struct log_env *hot REBUILT;
+    /* Borrowed; NULL without tiers. The cold one's policy `is_spilled`. */
+    const struct log_env *other_tier REBUILT;
 };
 
 /* How long stored stripes stay in memory. */
@@ -73,8 +73,8 @@ struct log_object {
     /* It can be committed only as a copy (log_copy_get()): its last sync has
      * failed, or the flush has found that the shard refuses its id. */
     _Atomic bool needs_copy TRANSIENT;
-    /* Too few nodes are up for its code. It also `needs_copy`, and its stripes
-     * are no longer sent. */
+    /* Too few nodes of its tier can take its code. It also `needs_copy`, and
+     * its stripes are no longer sent. */
     _Atomic bool is_too_wide TRANSIENT;
     _Atomic bool is_reserved TRANSIENT; /* see log_object_use_set_aside() */
     bool was_named TRANSIENT; /* by a commit, whatever became of that */

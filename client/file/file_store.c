@@ -27,6 +27,7 @@ constexpr int TRIM_AFTER_MS = 30000;
 /* Parameters for creating objects of a non-default policy. */
 struct policy_env {
     struct log_env env REBUILT;
+    struct log_env spilled REBUILT; /* only with ENV_TIERED */
     struct hash_link link;
 };
 
@@ -165,27 +166,38 @@ static void enlarge_blocks(const struct file_store *store,
     }
 }
 
+static void init_env(const struct file_store *store,
+                     uint32_t tier,
+                     bool is_large,
+                     struct log_env *env)
+{
+    struct objio_policy how = policy_to_objio(tier, &store->config.policy);
+    uint32_t unit = how.unit;
+
+    if (is_large) {
+        enlarge_blocks(store, &how);
+    }
+    *env = store->env;
+    log_env_set_policy(env, &how);
+    env->is_large = how.unit > unit;
+}
+
 /* The store's lock is held. NULL when out of memory. */
-static struct policy_env *add_policy(struct file_store *store,
-                                     uint32_t policy,
-                                     const struct log_env *hot)
+static struct policy_env *add_policy(struct file_store *store, uint32_t policy)
 {
     struct policy_env *added = calloc(1, sizeof *added);
-    struct objio_policy how = policy_to_objio(
-        policy_cold(policy & ~ENV_LARGE_BLOCKS), &store->config.policy);
-    uint32_t unit = how.unit;
+    bool is_large = (policy & ENV_LARGE_BLOCKS) != 0;
 
     if (added == nullptr) {
         return nullptr;
     }
-    if ((policy & ENV_LARGE_BLOCKS) != 0) {
-        enlarge_blocks(store, &how);
+    init_env(store, policy_hot(policy), is_large, &added->env);
+    if ((policy & ENV_TIERED) != 0) {
+        init_env(store, policy_cold(policy), is_large, &added->spilled);
+        added->spilled.policy.is_spilled = true;
+        added->spilled.other_tier = &added->env;
+        added->env.other_tier = &added->spilled;
     }
-    how.is_spilled = hot != nullptr;
-    added->env = store->env;
-    added->env.hot = hot;
-    log_env_set_policy(&added->env, &how);
-    added->env.is_large = how.unit > unit;
     hash_table_insert(&store->policies, &added->link, hash_u64(policy));
     return added;
 }
@@ -202,39 +214,31 @@ uint32_t file_store_resolve(const struct file_store *store, uint32_t policy)
         policy, config->spilling != nullptr
                     ? __atomic_load_n(config->spilling, __ATOMIC_RELAXED)
                     : 0);
-    if (tier != policy_hot(policy)) {
-        return (policy & ~ENV_LARGE_BLOCKS) | ENV_SPILLED;
+    if (policy_has_tiers(policy)) {
+        return (policy & ~(ENV_LARGE_BLOCKS | ENV_SPILLED)) | ENV_TIERED |
+               (tier != policy_hot(policy) ? ENV_SPILLED : 0);
     }
     return tier != policy_pack(config->policy.k, config->policy.m) ? tier : 0;
 }
 
-static const struct log_env *find_env(struct file_store *store,
-                                      uint32_t policy,
-                                      const struct log_env *hot)
+const struct log_env *file_store_env(struct file_store *store, uint32_t policy)
 {
+    uint32_t key = policy & ~ENV_SPILLED;
     struct policy_env *found;
 
     if (policy == 0) {
         return &store->env;
     }
     LOCK_GUARD(&store->lock);
-    found = HASH_ENTRY(hash_table_find(&store->policies, hash_u64(policy)),
+    found = HASH_ENTRY(hash_table_find(&store->policies, hash_u64(key)),
                        struct policy_env, link);
     if (found == nullptr) {
-        found = add_policy(store, policy, hot);
+        found = add_policy(store, key);
     }
-    return found != nullptr ? &found->env : nullptr;
-}
-
-const struct log_env *file_store_env(struct file_store *store, uint32_t policy)
-{
-    const struct log_env *hot;
-
-    if ((policy & ENV_SPILLED) == 0) {
-        return find_env(store, policy, nullptr);
+    if (found == nullptr) {
+        return nullptr;
     }
-    hot = find_env(store, policy_hot(policy), nullptr);
-    return hot != nullptr ? find_env(store, policy, hot) : nullptr;
+    return key != policy ? &found->spilled : &found->env;
 }
 
 static int init_parts(struct file_store *store)

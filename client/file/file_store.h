@@ -22,8 +22,9 @@ constexpr unsigned ENV_LARGE_BLOCKS = 1u << 31;
 constexpr unsigned LARGE_BLOCK_FACTOR = 4;
 constexpr unsigned LARGE_STRIPE_MAX = 4u << 20; /* data bytes */
 
-/* Another such bit. The policy has two tiers, and stands for the cold one. Both
- * bits take the place of its period. */
+/* Two more such bits: the policy has two tiers, and it stands for the cold one.
+ * All three take the place of its period. */
+constexpr unsigned ENV_TIERED = 1u << 29;
 constexpr unsigned ENV_SPILLED = 1u << 30;
 
 /* How often `writeback` runs while data is dirty. */
@@ -76,6 +77,6 @@ struct file_store {
 const struct log_env *file_store_env(struct file_store *store, uint32_t policy);
 
 /* The policy for a new object of a file that has `policy`, as file_store_env()
- * takes it. It has one tier or ENV_SPILLED, and 0 stands for the store's
+ * takes it. It has one tier or ENV_TIERED, and 0 stands for the store's
  * configured policy. */
 uint32_t file_store_resolve(const struct file_store *store, uint32_t policy);
