@@ -162,6 +162,9 @@ struct file_room {
     uint64_t available;
     uint64_t object_size;
     uint64_t working_size; /* as in MakeRoomReply */
+    /* 0 until an unreachable shard may have kept space from being freed. Then
+     * how long a call of the mount waits for one; INT64_MAX: without end. */
+    int64_t timeout_ms;
 };
 
 /* Whether waiting will bring more room. */
@@ -236,12 +239,12 @@ struct file_meta {
                    size_t length,
                    uint8_t *to,
                    struct inline_position *ret_place);
-    /* Query the nodes briefly, and update `*room` but for its `working_size`.
+    /* Query the nodes briefly, and update the first three members of `*room`.
      * This and the next may both be NULL. */
     int (*measure_room)(struct file_meta *meta,
                         const struct objio_policy *policy,
                         struct file_room *room);
-    /* meta_reclaim(), which updates that `working_size`. */
+    /* meta_reclaim(), which updates the other members. */
     enum file_outlook (*reclaim)(struct file_meta *meta,
                                  uint32_t disk_class,
                                  uint64_t wanted,

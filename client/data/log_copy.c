@@ -10,6 +10,8 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "common/clock.h"
+
 #include "client/data/log_env.h"
 #include "client/data/log_impl.h"
 
@@ -98,6 +100,7 @@ int log_copy_get(struct log_object *object,
                  enum log_wait wait,
                  struct log_object **ret_copy)
 {
+    int64_t start_ms = clock_mono_ms();
     int rc = try_copy(object, env, pool, wait);
 
     for (unsigned n = 1; n < COPIES_MAX && rc == -EIO &&
@@ -108,5 +111,8 @@ int log_copy_get(struct log_object *object,
     if (rc == 0) {
         *ret_copy = object->copy;
     }
-    return rc;
+    return rc == -EIO && object->copy != nullptr && object->copy->is_too_wide &&
+                   write_room_has_spilled(env, start_ms)
+               ? -ENOSPC
+               : rc;
 }

@@ -46,15 +46,21 @@ static void report_narrow(const struct log_env *wide,
     }
 }
 
-/* The cluster ends the spilling too if the cold tier lacks nodes or space, but
- * objects that were begun before that would fail. */
+/* The cluster begins and ends the spilling too, but objects that were begun
+ * before that would fail. */
 static const struct log_env *choose_tier(const struct log_env *env)
 {
-    return env->policy.is_spilled &&
-                   write_outage_effect(env->objio, &env->policy, nullptr) ==
-                       OUTAGE_BLOCKS
-               ? env->other_tier
-               : env;
+    const struct log_env *cold = env->policy.is_spilled   ? env
+                                 : write_room_spills(env) ? env->other_tier
+                                                          : nullptr;
+
+    if (cold == nullptr) {
+        return env;
+    }
+    return write_outage_effect(env->objio, &cold->policy, nullptr) ==
+                   OUTAGE_BLOCKS
+               ? cold->other_tier
+               : cold;
 }
 
 /* Without memory this returns `wide`, whose objects then cannot be stored. */

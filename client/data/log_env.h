@@ -1,6 +1,6 @@
 /* The parameters of new objects: those of a policy, or of a narrower code or
- * the hot tier while too few nodes are up for that
- * (common/object/write_outage.h). Thread-safe. */
+ * the other tier while too few nodes can take that
+ * (common/object/write_outage.h, write_room.h). Thread-safe. */
 #pragma once
 
 #include "client/data/stripe_log.h"

@@ -198,16 +198,16 @@ static void run_put(struct pool_job *job)
     struct stripe *stripe = (struct stripe *)job;
     struct log_object *object = stripe->object;
     struct write_memory *memory = object->env->memory;
-    unsigned n_refusals = 0;
-    int64_t start_ms;
+    struct write_attempts attempts = { .first_ms = stripe->queued_ms };
     int rc;
 
     do {
-        start_ms = clock_mono_ms();
+        attempts.last_ms = clock_mono_ms();
         rc = try_put(stripe);
+        attempts.size = rc != 0 ? log_object_size(object) : 0;
     } while (rc != 0 && stripe->queued_ms >= object->refused_ms &&
              !object->is_too_wide &&
-             write_room_await(object->env, rc, start_ms, n_refusals++));
+             (rc = write_room_await(object->env, rc, &attempts)) == 0);
     if (rc == -ENOSPC && stripe->queued_ms >= object->refused_ms) {
         object->refused_ms = clock_mono_ms();
     }

@@ -1,10 +1,12 @@
 #include "client/data/write_room.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <stdatomic.h>
 #include <sys/param.h>
 
 #include "common/clock.h"
+#include "common/log.h"
 #include "common/object/write_outage.h"
 #include "common/thread/backoff.h"
 #include "common/thread/lock_guard.h"
@@ -51,6 +53,11 @@ constexpr unsigned RETRIES_MAX = 3;
 /* After a wait of this length in vain, refusals are final for as long. */
 constexpr int FULL_MS = 5000;
 
+/* How long a mount spills on its own. That is enough for the map to follow. */
+constexpr int SPILL_MS = 5000;
+
+constexpr int LOG_PERIOD_MS = 60000;
+
 void write_room_init(struct write_room *room)
 {
     *room = (struct write_room){ .credit_lock = PTHREAD_MUTEX_INITIALIZER,
@@ -63,11 +70,15 @@ void write_room_close(struct write_room *room)
     (void)pthread_mutex_destroy(&room->refusal_lock);
 }
 
+static bool can_measure(const struct log_env *env)
+{
+    return env->room != nullptr && env->meta->measure_room != nullptr;
+}
+
 static struct write_credit *credit_of(const struct log_env *env)
 {
-    return env->room != nullptr && env->meta->measure_room != nullptr
-               ? &env->room->credits[env->policy.disk_class]
-               : nullptr;
+    assert(env->room != nullptr && env->policy.disk_class < DISK_CLASSES);
+    return &env->room->credits[env->policy.disk_class];
 }
 
 /* The room that writers leave: enough to empty any object, and a margin for the
@@ -205,7 +216,7 @@ void write_room_admit(const struct log_env *env,
                       void (*commit)(void *context),
                       void *context)
 {
-    struct write_credit *credit = credit_of(env);
+    struct write_credit *credit = can_measure(env) ? credit_of(env) : nullptr;
     struct file_room room = { 0 };
     int64_t start_ms;
     int64_t took_ms;
@@ -231,59 +242,188 @@ void write_room_admit(const struct log_env *env,
     credit->used = length;
 }
 
+/* ----------------------------------------------------------------- refusals */
+
 /* A narrower code takes more space, so it is the last resort. */
 static bool is_refusal(const struct log_env *env, int rc)
 {
     return rc == -ENOSPC ||
-           (rc == -ERR_TOO_WIDE && !env->policy.is_spilled &&
+           (rc == -ERR_TOO_WIDE &&
             write_outage_has_full(env->objio, env->policy.disk_class));
 }
 
-bool write_room_await(const struct log_env *env,
-                      int rc,
-                      int64_t start_ms,
-                      unsigned n_retries)
+/* The wait for an unreachable shard goes on after this pause. */
+static void pause_for_shard(void)
 {
-    struct write_credit *credit = credit_of(env);
-    bool is_early = n_retries < RETRIES_MAX;
-    struct file_room room = { 0 };
-    int64_t began_ms;
-    int64_t now_ms;
+    static struct log_limit limit;
+    struct backoff backoff = backoff_until(INT64_MAX, ASK_MS);
+    uint64_t n_dropped;
+    int rc = backoff_wait(&backoff);
 
-    if (credit == nullptr || !is_refusal(env, rc)) {
-        return false;
+    assert(rc == 0);
+    if (log_limit_allow(&limit, LOG_PERIOD_MS, &n_dropped)) {
+        log_warn("the nodes are full, and no space can be freed while a "
+                 "metadata shard is unreachable; see 'gabion status'");
     }
-    LOCK_GUARD(&env->room->refusal_lock);
-    began_ms = clock_mono_ms();
-    if (start_ms < credit->full_until_ms) {
-        return false;
-    }
-    if (credit->freed_ms > start_ms && is_early) {
-        return true; /* another thread has waited meanwhile */
-    }
-    credit->until_ms = 0;
-    if (env->meta->measure_room(env->meta, &env->policy, &room) == 0 &&
-        (reclaim(env, STEP_SIZE, &room) != 0 ||
-         (is_early && room.available >= env->stripe_length))) {
-        write_outage_forget_full(env->objio, env->policy.disk_class);
-        credit->freed_ms = clock_mono_ms();
-        return true;
-    }
-    now_ms = clock_mono_ms();
-    credit->full_until_ms =
-        now_ms + (now_ms - began_ms >= FULL_MS ? FULL_MS : 0);
-    return false;
 }
 
-void write_room_make(const struct log_env *env, uint64_t size)
+/* Wait for room in the class of `env`, and record the verdict. */
+static void renew_verdict_locked(const struct log_env *env, bool may_trust)
 {
+    struct write_credit *credit = credit_of(env);
+    int64_t began_ms = clock_mono_ms();
     struct file_room room = { 0 };
 
-    if (credit_of(env) != nullptr &&
-        env->meta->measure_room(env->meta, &env->policy, &room) == 0 &&
-        size < room.total) {
-        (void)reclaim(env, size, &room);
+    credit->until_ms = 0;
+    if (env->meta->measure_room(env->meta, &env->policy, &room) == 0 &&
+        reclaim(env, STEP_SIZE, &room) != 0) {
+        credit->verdict = VERDICT_FREED;
+    } else if (may_trust && room.available >= env->stripe_length) {
+        credit->verdict = VERDICT_REPORTED;
+    } else if (room.timeout_ms != 0) {
+        credit->verdict = VERDICT_UNKNOWN;
+        pause_for_shard();
+    } else {
+        credit->verdict = VERDICT_FULL;
     }
+    credit->timeout_ms = room.timeout_ms;
+    credit->verdict_ms = clock_mono_ms();
+    if (credit->verdict >= VERDICT_REPORTED) {
+        write_outage_forget_full(env->objio, env->policy.disk_class);
+    } else if (credit->verdict == VERDICT_FULL &&
+               credit->verdict_ms - began_ms >= FULL_MS) {
+        credit->verdict_ms += FULL_MS;
+    }
+}
+
+static enum write_verdict await_tier_locked(const struct log_env *env,
+                                            const struct write_attempts *tried)
+{
+    const struct write_credit *credit = credit_of(env);
+    bool may_trust = tried->n_unsure < RETRIES_MAX;
+
+    if (tried->last_ms >= credit->verdict_ms ||
+        (credit->verdict == VERDICT_REPORTED && !may_trust)) {
+        renew_verdict_locked(env, may_trust);
+    }
+    return credit->verdict;
+}
+
+/* The other tier, if there is one on other disks. */
+static const struct log_env *other_of(const struct log_env *env)
+{
+    const struct log_env *other = env->other_tier;
+
+    return other != nullptr &&
+                   other->policy.disk_class != env->policy.disk_class
+               ? other
+               : nullptr;
+}
+
+/* If the other tier has the nodes and the room for `size` bytes, turn to it. */
+static bool change_tier(const struct log_env *env,
+                        uint64_t size,
+                        bool keeps_floor)
+{
+    const struct log_env *other = other_of(env);
+    struct file_room room = { 0 };
+
+    if (other == nullptr ||
+        env->meta->measure_room(env->meta, &other->policy, &room) != 0 ||
+        (keeps_floor ? spare_of(other, &room) : room.available) <
+            MAX(size, other->stripe_length)) {
+        return false;
+    }
+    write_outage_forget_full(env->objio, other->policy.disk_class);
+    if (write_outage_effect(env->objio, &other->policy, nullptr) ==
+        OUTAGE_BLOCKS) {
+        return false;
+    }
+    if (other->policy.is_spilled) {
+        credit_of(env)->spilled_ms = clock_mono_ms();
+    }
+    return true;
+}
+
+/* A spilled object that finds no room returns to the hot tier in any case, so
+ * only that one waits for both. */
+static int await_tiers(const struct log_env *env,
+                       int rc,
+                       struct write_attempts *attempts)
+{
+    const struct log_env *cold =
+        env->policy.is_spilled ? nullptr : other_of(env);
+    enum write_verdict verdict;
+    int64_t timeout_ms;
+
+    LOCK_GUARD(&env->room->refusal_lock);
+    verdict = await_tier_locked(env, attempts);
+    timeout_ms = credit_of(env)->timeout_ms;
+    if (verdict < VERDICT_REPORTED && cold != nullptr) {
+        enum write_verdict of_cold = await_tier_locked(cold, attempts);
+
+        if (change_tier(env, attempts->size, false)) {
+            return -ERR_TOO_WIDE;
+        }
+        verdict = of_cold != VERDICT_REPORTED ? MAX(verdict, of_cold) : verdict;
+        timeout_ms = MAX(timeout_ms, credit_of(cold)->timeout_ms);
+    }
+    attempts->n_unsure =
+        verdict == VERDICT_REPORTED ? attempts->n_unsure + 1 : 0;
+    if (verdict == VERDICT_UNKNOWN && rc == -ENOSPC) {
+        return clock_mono_ms() - attempts->first_ms < timeout_ms ? 0
+                                                                 : -ETIMEDOUT;
+    }
+    return verdict >= VERDICT_REPORTED ? 0 : rc;
+}
+
+int write_room_await(const struct log_env *env,
+                     int rc,
+                     struct write_attempts *attempts)
+{
+    assert(rc < 0 && attempts->first_ms <= attempts->last_ms);
+    if (!can_measure(env) || !is_refusal(env, rc)) {
+        return rc;
+    }
+    return change_tier(env, attempts->size, true)
+               ? -ERR_TOO_WIDE
+               : await_tiers(env, rc, attempts);
+}
+
+bool write_room_has_spilled(const struct log_env *env, int64_t since_ms)
+{
+    const struct log_env *other = other_of(env);
+
+    return other != nullptr &&
+           credit_of(env->policy.is_spilled ? other : env)->spilled_ms >=
+               MAX(since_ms, 1);
+}
+
+bool write_room_spills(const struct log_env *env)
+{
+    return env->other_tier != nullptr &&
+           write_room_has_spilled(env, clock_mono_ms() - SPILL_MS);
+}
+
+int write_room_make(const struct log_env *env, uint64_t size)
+{
+    int64_t start_ms = clock_mono_ms();
+    struct file_room room = { 0 };
+
+    while (can_measure(env) &&
+           env->meta->measure_room(env->meta, &env->policy, &room) == 0 &&
+           size < room.total) {
+        room.timeout_ms = 0;
+        (void)reclaim(env, size, &room);
+        if (room.available >= size || room.timeout_ms == 0) {
+            break;
+        }
+        pause_for_shard();
+        if (clock_mono_ms() - start_ms >= room.timeout_ms) {
+            return -ETIMEDOUT;
+        }
+    }
+    return 0;
 }
 
 bool write_room_is_short(const struct log_env *env)
@@ -304,8 +444,7 @@ bool write_room_is_short(const struct log_env *env)
 
 uint64_t write_room_object_size(const struct log_env *env)
 {
-    const struct write_credit *credit = credit_of(env);
-    uint64_t size = credit != nullptr ? credit->object_size : 0;
+    uint64_t size = can_measure(env) ? credit_of(env)->object_size : 0;
 
     return size > 0 ? size : OBJECT_SIZE_MAX;
 }

@@ -5,6 +5,8 @@
 #include <errno.h>
 #include <sys/param.h>
 
+#include "common/object/policy.h"
+
 #include "client/data/write_room.h"
 #include "client/file/file_store.h"
 #include "client/file/file_view.h"
@@ -147,14 +149,12 @@ int file_set_ranges(struct file *file,
     return rc;
 }
 
-void file_store_make_room(struct file_store *store,
-                          uint32_t policy,
-                          uint64_t size)
+int file_store_make_room(struct file_store *store,
+                         uint32_t policy,
+                         uint64_t size)
 {
     const struct log_env *env =
-        file_store_env(store, file_store_resolve(store, policy));
+        file_store_env(store, file_store_resolve(store, policy_cold(policy)));
 
-    if (env != nullptr) {
-        write_room_make(env, size);
-    }
+    return env != nullptr ? write_room_make(env, size) : 0;
 }

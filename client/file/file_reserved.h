@@ -20,7 +20,7 @@ MUST_CHECK int file_set_ranges(struct file *file,
                                const uint64_t *bounds,
                                size_t n_bounds);
 
-/* write_room_make() for a file that has `policy`. */
-void file_store_make_room(struct file_store *store,
-                          uint32_t policy,
-                          uint64_t size);
+/* write_room_make() for the reservations of a file that has `policy`. */
+MUST_CHECK int file_store_make_room(struct file_store *store,
+                                    uint32_t policy,
+                                    uint64_t size);

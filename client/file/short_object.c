@@ -91,14 +91,14 @@ static int put_stripe(const struct log_env *env,
                       struct buf *buf,
                       size_t length)
 {
-    unsigned n_retries = 0;
-    int64_t start_ms;
+    struct write_attempts attempts = { .first_ms = clock_mono_ms(),
+                                       .size = length };
     int rc;
 
     do {
-        start_ms = clock_mono_ms();
+        attempts.last_ms = clock_mono_ms();
         rc = object_writer_put(writer, index, buf, length);
-    } while (rc != 0 && write_room_await(env, rc, start_ms, n_retries++));
+    } while (rc != 0 && (rc = write_room_await(env, rc, &attempts)) == 0);
     return rc;
 }
 
@@ -162,6 +162,7 @@ int short_object_store(const struct short_object *object,
 {
     struct file_meta *meta = object->store->config.meta;
     const struct log_env *env = file_store_env(object->store, object->resolved);
+    int64_t start_ms = clock_mono_ms();
     int rc = -ERR_TOO_WIDE;
 
     assert(has_stripe_buffer(object) && env != nullptr);
@@ -169,7 +170,10 @@ int short_object_store(const struct short_object *object,
         rc =
             store_in(object, log_env_fit(env), meta->pool(meta, ino), ret_info);
     }
-    return rc == -ERR_TOO_WIDE ? -EHOSTUNREACH : rc;
+    if (rc == -ERR_TOO_WIDE) {
+        return write_room_has_spilled(env, start_ms) ? -ENOSPC : -EHOSTUNREACH;
+    }
+    return rc;
 }
 
 void short_object_clear(struct short_object *object)

@@ -41,8 +41,15 @@ enum file_outlook client_reclaim(struct file_meta *meta,
         session_hasten_heartbeats(client->session);
     }
     room->working_size = outlook.working_size;
-    return meta_client_is_interrupted(client->meta) ? OUTLOOK_NONE
-           : outlook.is_cleaning                    ? OUTLOOK_CLEANING
-           : outlook.has_garbage || is_removing     ? OUTLOOK_GARBAGE
-                                                    : OUTLOOK_NONE;
+    if (meta_client_is_interrupted(client->meta)) {
+        room->timeout_ms = 0;
+        return OUTLOOK_NONE;
+    }
+    if (outlook.lacks_shard) {
+        room->timeout_ms =
+            client->config.hard ? INT64_MAX : client->config.timeout_ms;
+    }
+    return outlook.is_cleaning                  ? OUTLOOK_CLEANING
+           : outlook.has_garbage || is_removing ? OUTLOOK_GARBAGE
+                                                : OUTLOOK_NONE;
 }

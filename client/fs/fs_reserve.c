@@ -41,7 +41,7 @@ static int count_needed(struct fs_file *handle,
 
 /* Data that fills a reservation takes its space twice until it is committed. So
  * commit it, have dead bytes freed, and wait while the room grows.
- * Errors: -ENOSPC, -EINTR */
+ * Errors: -ENOSPC, -EINTR, -ETIMEDOUT */
 static int await_room(struct client *client,
                       uint32_t policy,
                       uint64_t size,
@@ -49,12 +49,16 @@ static int await_room(struct client *client,
 {
     struct backoff backoff = backoff_until(INT64_MAX, RELEASE_MS);
     uint64_t before = 0;
+    int rc;
 
     /* Each file reports its own error. */
     if (file_store_commit(client->files, UINT32_MAX) == -EINTR) {
         return -EINTR;
     }
-    file_store_make_room(client->files, policy, size);
+    rc = file_store_make_room(client->files, policy, size);
+    if (rc != 0) {
+        return rc;
+    }
     for (unsigned i = 0;
          i < WAITS_MAX && room < size && (i == 0 || room > before); i++) {
         if (backoff_wait(&backoff) != 0 ||

@@ -1,5 +1,6 @@
 #include "client/meta/meta_reclaim.h"
 
+#include <errno.h>
 #include <sys/param.h>
 
 #include "common/clock.h"
@@ -33,6 +34,12 @@ static Gabion__MakeRoomRequest *send_all(struct meta_client *client,
         const Gabion__MakeRoomReply *reply = (const void *)shots[i].reply;
 
         if (reply == nullptr) {
+            int rc = shots[i].rc;
+
+            outlook->has_garbage |= rc == -EBUSY;
+            outlook->lacks_shard |=
+                (rc == -EBUSY || rc == -ETIMEDOUT || rc == -EHOSTUNREACH) &&
+                !client->caller.stopping;
             continue;
         }
         outlook->is_cleaning |= reply->is_cleaning;

@@ -6,12 +6,15 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "cluster/calls/routes.h"
 #include "cluster/map/cluster_room.h"
+#include "cluster/meta/ino.h"
 #include "common/clock.h"
 #include "common/feature.h"
 #include "common/thread/backoff.h"
 #include "common/thread/lock_guard.h"
 #include "proto/reclaim.pb-c.h"
+#include "proto/stubs.pb-c.h"
 #include "storaged/meta/jobs/foreign_use.h"
 #include "storaged/meta/jobs/sparse_objects.h"
 #include "storaged/meta/jobs/victims.h"
@@ -61,6 +64,7 @@ constexpr int STEERED_MS = 15000;
 
 /* A move of slots counts as stalled after this time without progress. */
 constexpr int STALL_MS = 5000;
+constexpr int PROBE_MS = 1000;
 
 /* How long unreadable data is skipped. */
 constexpr int64_t UNREADABLE_MS = (int64_t)600 * 1000;
@@ -95,6 +99,8 @@ struct cleaner {
 
     uint64_t move_progress; /* see meta_read_move_progress() */
     int64_t move_until_ms;  /* writers wait for the move until then */
+    int64_t probe_ms;       /* when its shards may be probed again */
+    bool lacked_shard;      /* at the last probe */
 
     uint64_t live_max;   /* since the last failure, larger objects are left */
     int64_t failed_ms;   /* the time of that failure */
@@ -609,6 +615,34 @@ static void follow_move(struct cleaner *cleaner)
     }
 }
 
+static bool has_leader(const struct cleaner *cleaner, uint32_t shard)
+{
+    int rc = CALL_GET_ATTR(TO_LEADER(cleaner->job.host->rpc, cleaner->map,
+                                     .shard = shard, .timeout_ms = PROBE_MS,
+                                     .attempt_ms = PROBE_MS),
+                           nullptr, .ino = FILESYSTEM_ROOT);
+
+    return rc != -EHOSTUNREACH && rc != -ETIMEDOUT;
+}
+
+/* Whether a move of slots stalls because this node cannot reach one of its
+ * shards. Writers could not wait for a move that lacks space or their leases.
+ */
+static bool lacks_shard(struct cleaner *cleaner)
+{
+    const struct cluster_map *map = cleaner->map;
+
+    if (map->n_moves == 0 || clock_mono_ms() < cleaner->move_until_ms) {
+        return false;
+    }
+    if (clock_mono_ms() >= cleaner->probe_ms) {
+        cleaner->lacked_shard = !has_leader(cleaner, map->moves[0].from) ||
+                                !has_leader(cleaner, map->moves[0].to);
+        cleaner->probe_ms = clock_mono_ms() + LOOK_MS;
+    }
+    return cleaner->lacked_shard;
+}
+
 /* Reply to the waiting requests, and return the greatest need among them. */
 static struct need answer(struct cleaner *cleaner)
 {
@@ -634,6 +668,10 @@ static struct need answer(struct cleaner *cleaner)
             memset(cleaner->rooms, 0, sizeof cleaner->rooms);
             (void)room_of(cleaner, disk_class);
             reply = describe(cleaner, disk_class);
+        }
+        if (reply.worth == 0 && need.wanted == 0 && lacks_shard(cleaner)) {
+            meta_reply_error(taken[i].rpc, EBUSY, nullptr);
+            continue;
         }
         if (reply.worth > 0 && request->wanted > need.wanted) {
             need = (struct need){ disk_class, request->wanted };

@@ -14,7 +14,8 @@
  * rewrite_after = 0 no object is emptied.
  *
  * A move of slots keeps the objects of its files from being emptied or deleted,
- * so writers wait for as long as it makes progress.
+ * so writers wait for as long as it makes progress. While one of its shards is
+ * unreachable, requests that find nothing to empty fail with EBUSY.
  *
  * It works only while this replica is the leader. After a crash, the next
  * leader finds the same work (extent_mover.h). */
