@@ -329,6 +329,9 @@ void accounts_check_refusal(enum need need, uint64_t size, int64_t begin_ns)
     struct accounts now;
 
     trace(TRACE_STEPS, "a change of %d KiB is refused", (int)(size >> 10));
+    if (mishaps_is_mute(1, true)) {
+        sim_fail("ENOSPC while a shard is unreachable", "its move stalls");
+    }
     refusal.first = fetch(true);
     mishaps_hold();
     now = refusal.first.is_estimate ? fetch(false) : refusal.first;

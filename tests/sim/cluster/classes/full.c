@@ -7,6 +7,7 @@
  * The only error is ENOSPC, and the accounts must explain it (accounts.h). */
 #include "tests/sim/cluster/classes/full.h"
 
+#include <assert.h>
 #include <string.h>
 #include <sys/param.h>
 
@@ -51,8 +52,9 @@ static bool has_tiers;
 static bool has_trash;
 static bool has_snapshot;
 static unsigned n_rivals;
-static uint64_t room;   /* for data, at first */
-static uint64_t target; /* for the files */
+static uint64_t reserve; /* of each node */
+static uint64_t room;    /* for data, at first */
+static uint64_t target;  /* for the files */
 
 /* ---------------------------------------------------------- keeping old data
  */
@@ -236,6 +238,7 @@ static void overwrite_files(struct rng *rng)
     unsigned refused = N_FILES;
     uint64_t size = 0;
 
+    assert(n <= RIVALS_MAX);
     for (unsigned i = 0; i < n; i++) {
         rivals[i] = (struct rival){ .file = (first + i) % GRANTED,
                                     .rng = { rng_next(rng) },
@@ -274,6 +277,39 @@ static void move_slots(void)
         report_count("full.moves_of_slots");
         n_begun++;
     }
+}
+
+/* Shard 0 gets files whose objects belong to shard 1, and their move back
+ * stalls. Meanwhile another program takes the free space, so that a writer
+ * soon has to wait. Faults are held. */
+static void stall_move(struct rng *rng)
+{
+    const struct sim_node *nodes = sim_cluster.nodes;
+    uint64_t taken[NODES_MAX] = {};
+
+    (void)gabion_require(SETTLE_NS, "shards move 1-%u 1", N_SLOTS - 1);
+    grow(rng);
+    (void)gabion_require(SETTLE_NS, "shards move 1-%u 0", N_SLOTS - 1);
+    overwrite_files(rng);
+    mishaps_release();
+    mishaps_mute(1);
+    (void)gabion_require(SETTLE_NS, "shards move 1-%u 1 --no-wait",
+                         N_SLOTS - 1);
+    for (unsigned i = 0; i < sim_cluster.n_nodes; i++) {
+        uint64_t available = disk_available(nodes[i].disk);
+
+        taken[i] = available - MIN(available, reserve);
+        disk_leave(nodes[i].disk, available - taken[i]);
+    }
+    while (append(FLOOD, rng) && mishaps_is_mute(1, true)) {
+        mishaps_mute(1);
+    }
+    give_up(FLOOD, rng);
+    mishaps_hold();
+    for (unsigned i = 0; i < sim_cluster.n_nodes; i++) {
+        disk_leave(nodes[i].disk, disk_available(nodes[i].disk) + taken[i]);
+    }
+    report_count("full.stalled_moves");
 }
 
 /* A burst leaves the cleaner no time to work unasked. */
@@ -361,6 +397,7 @@ static void form_cluster(void)
     cluster_form_plain(n, capacity);
     layout.min_write = has_tiers ? 3 : sim_cluster.min_write;
     accounts_init(layout);
+    reserve = layout.reserve;
     (void)gabion_require(SETTLE_NS, "config set dead_after 1h");
     pieces_start();
     if (has_tiers) {
@@ -421,6 +458,9 @@ void full_scenario_run(void)
     renew_bound();
     form_cluster();
     mishaps_start();
+    if (sim_cluster.n_shards > 1 && choose_flag("full.stalls_move", 10)) {
+        stall_move(&rng);
+    }
     mishaps_release();
     grow(&rng);
     lane = lane_new("full", GAP_NS, now_ns() + STEPS_NS);

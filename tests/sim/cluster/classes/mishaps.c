@@ -19,6 +19,9 @@ constexpr int64_t SPELL_NS = 15 * SECOND;
 /* The longest *glitch*: a fault of a link, a connection or a disk. */
 constexpr int64_t GLITCH_NS = 500 * MILLISECOND;
 
+/* Longer than a writer waits for space that is about to be freed. */
+constexpr int64_t MUTE_NS = 120 * SECOND;
+
 /* With more faults at a time, the programs would make too little progress. */
 constexpr unsigned ACTIVE_MAX = 2;
 constexpr unsigned GLITCHES_MAX = 5;
@@ -37,10 +40,15 @@ static unsigned n_glitches;
 static unsigned n_working;
 static int64_t worked_ns;
 static uint64_t storm_percent;
+static struct {
+    unsigned shard;
+    bool hits_mounts;
+    int64_t until_ns;
+} mute;
 
 static bool is_resting(void)
 {
-    return n_holds > 0 ||
+    return n_holds > 0 || now_ns() < mute.until_ns ||
            (n_working == 0 && now_ns() > worked_ns + AFTERMATH_NS);
 }
 
@@ -336,6 +344,23 @@ static bool hang_disk(struct rng *rng)
     return impair("hung disk", DISK_HUNG, rng);
 }
 
+/* ------------------------------------------------------------------- shards */
+
+void mishaps_mute(unsigned shard)
+{
+    assert(n_holds == 0);
+    mute.shard = shard;
+    mute.hits_mounts = choose_flag("tight.mute_to_mounts", 50);
+    mute.until_ns = now_ns() + MUTE_NS;
+    trace(TRACE_STEPS, "fault: shard %u is mute", shard);
+}
+
+bool mishaps_is_mute(unsigned shard, bool is_for_move)
+{
+    return now_ns() < mute.until_ns && shard == mute.shard &&
+           (is_for_move || mute.hits_mounts);
+}
+
 /* ---------------------------------------------------------------- the lanes */
 
 void mishaps_spare_time(void)
@@ -404,6 +429,7 @@ void mishaps_end_work(void)
 void mishaps_hold(void)
 {
     n_holds++;
+    mute.until_ns = 0;
     thread_wake_all(&changed);
     while (n_active + n_glitches > 0) {
         (void)thread_wait(&changed, NEVER);

@@ -16,6 +16,14 @@ void mishaps_start(void);
 void mishaps_begin_work(void);
 void mishaps_end_work(void);
 
+/* For two minutes from now, let a shard reply as if it had no leader to the
+ * calls that a move of slots needs, and in some seeds to MakeRoom. Mounts keep
+ * their sessions, and no other fault begins. Faults must not be held. */
+void mishaps_mute(unsigned shard);
+
+/* Whether that fault lasts, and hits such a call. */
+bool mishaps_is_mute(unsigned shard, bool is_for_move);
+
 /* End all faults, begin no further one, and wait until all nodes are up. Holds
  * nest. */
 void mishaps_hold(void);
