@@ -206,13 +206,14 @@ static void add_scaled(struct space_accounts *accounts,
 }
 
 /* Add what the nodes have besides their blocks, and return the bytes of those.
- * A node that is down counts with the average metadata, and with as many blocks
- * as the `expected` ones need, up to the average. */
+ * A node that is down counts with the average metadata and dead bytes, and with
+ * as many blocks as the `expected` ones need, up to the average. */
 static uint64_t add_nodes(const struct cluster_status *status,
                           uint64_t expected,
                           struct space_accounts *accounts)
 {
     uint64_t metadata = 0;
+    uint64_t dead = 0;
     uint64_t blocks = 0;
     size_t n_up = 0;
     size_t n_down = 0;
@@ -223,7 +224,7 @@ static uint64_t add_nodes(const struct cluster_status *status,
         if (reply != nullptr) {
             metadata += reply->metadata_bytes;
             blocks += reply->block_bytes;
-            accounts->sizes[ACCOUNT_DEAD] += reply->dead_bytes;
+            dead += reply->dead_bytes;
             n_up++;
         } else {
             n_down += !status->map->nodes[i].is_dead;
@@ -232,6 +233,7 @@ static uint64_t add_nodes(const struct cluster_status *status,
     n_up = MAX(n_up, 1);
     accounts->is_estimate |= n_down > 0 || status->repair.n_absent > 0;
     accounts->sizes[ACCOUNT_METADATA] += metadata + metadata / n_up * n_down;
+    accounts->sizes[ACCOUNT_DEAD] += dead + dead / n_up * n_down;
     return MAX(blocks, MIN(expected, blocks + blocks / n_up * n_down));
 }
 
