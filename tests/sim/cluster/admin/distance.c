@@ -49,6 +49,11 @@ void distance_end(void)
     }
 }
 
+int64_t distance_round_trip_ns(void)
+{
+    return n_links > 0 ? 2 * links[0].distance_ns : 0;
+}
+
 int64_t distance_tolerated_wait_ns(void)
 {
     return TOLERATED_WAIT_NS +

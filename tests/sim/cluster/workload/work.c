@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "tests/sim/cluster/admin/action.h"
+#include "tests/sim/cluster/admin/distance.h"
 #include "tests/sim/cluster/run/lane.h"
 #include "tests/sim/cluster/workload/cold.h"
 #include "tests/sim/cluster/workload/data.h"
@@ -19,6 +20,9 @@
 
 /* Once the faults have ended, calls return and succeed within this time. */
 constexpr int64_t RECOVERY_NS = 120 * SECOND;
+
+/* Distance outlasts the faults, and a step may walk a tree without a cache. */
+constexpr int STEP_ROUND_TRIPS = 300;
 
 typedef void job_cb(struct actor *actor);
 
@@ -113,7 +117,8 @@ static void start(struct mount *mount, job_cb *job, int64_t gap_ns)
 
 static void await_all(void)
 {
-    int64_t until_ns = now_ns() + RECOVERY_NS;
+    int64_t until_ns =
+        now_ns() + RECOVERY_NS + STEP_ROUND_TRIPS * distance_round_trip_ns();
 
     for (struct runner *runner = newest; runner != nullptr;
          runner = runner->older) {
