@@ -7,6 +7,7 @@
 #include "cluster/health/disk_status.h"
 #include "cluster/health/node_set.h"
 #include "cluster/health/node_state.h"
+#include "cluster/map/level_floor.h"
 #include "common/clock.h"
 #include "common/rpc_address.h"
 
@@ -159,6 +160,17 @@ static void report_down(struct findings *findings, const struct group *group)
 {
     const struct node_set *nodes = &group->nodes;
 
+    if (findings->status->nodes[group->index].is_old) {
+        findings_add(findings, group->id,
+                     "%s on %s %s older than release " LEVEL_FLOOR_RELEASE,
+                     node_set_text(nodes).text, group->host,
+                     node_set_choose(nodes, "is", "are"));
+        findings_advise(findings,
+                        "the other nodes refuse that release: upgrade Gabion "
+                        "on %s, and restart its nodes",
+                        group->host);
+        return;
+    }
     if (group->is_host_up) {
         findings_add(findings, group->id, "%s on %s %s down",
                      node_set_text(nodes).text, group->host,
@@ -224,7 +236,8 @@ static struct group take_group(const struct cluster_status *status,
     rpc_address_host(status->map->nodes[index].address, group.host);
     for (size_t i = 0; i < status->map->n_nodes; i++) {
         group.is_host_up |= hosts[i] == hosts[index] && status->nodes[i].up;
-        if (hosts[i] == hosts[index] && ids[i] == group.id) {
+        if (hosts[i] == hosts[index] && ids[i] == group.id &&
+            status->nodes[i].is_old == status->nodes[index].is_old) {
             node_set_add(&group.nodes, status->nodes[i].id);
             ids[i] = CONDITIONS;
         }

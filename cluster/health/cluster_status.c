@@ -9,7 +9,6 @@
 #include "cluster/calls/cluster_client.h"
 #include "cluster/calls/routes.h"
 #include "cluster/health/health.h"
-#include "cluster/health/key_status.h"
 #include "cluster/map/level_floor.h"
 #include "cluster/map/link_faults.h"
 #include "common/clock.h"
@@ -308,46 +307,49 @@ static int query_all(struct rpc_client *rpc,
     return rc;
 }
 
-/* Only a node of an older release hands out a map below the floor. Version 1 is
- * cluster.conf, which shows no level. */
+/* Only a node of an older release hands out a map below the floor. It gets no
+ * newer one, so the map itself is requested only from a node that lags.
+ * Version 1 is cluster.conf, which shows no level. */
 static bool is_old_node(struct rpc_client *rpc,
                         const struct cluster_map *map,
                         const struct cluster_node *node)
 {
     Gabion__GetMapReply *reply = nullptr;
+    struct cluster_map *own = nullptr;
     bool is_old =
         CALL_GET_MAP(TO_NODE(rpc, map->id, node, PROBE_MS), &reply,
                      .protocol = CLUSTER_PROTOCOL, .follows_slots = true,
-                     .feature_level = FEATURE_LEVEL_MAX) == 0 &&
-        reply->map != nullptr && reply->map->version > 1 &&
-        reply->map->feature_level < FEATURE_LEVEL_FLOOR;
+                     .feature_level = FEATURE_LEVEL_MAX,
+                     .version_only = true) == 0 &&
+        reply->version < map->version &&
+        cluster_client_get_newer(rpc, node, map->id, 1, &own) == 0 &&
+        own->feature_level < FEATURE_LEVEL_FLOOR;
 
     gabion__get_map_reply__free_unpacked(reply, nullptr);
+    cluster_map_unref(own);
     return is_old;
 }
 
-/* The replicas of a node that has missed the upgrade never catch up. */
-static void explain_old_replicas(struct rpc_client *rpc,
-                                 struct cluster_status *status)
+/* A node that has missed the upgrade replies, but is refused by the others. It
+ * follows no change of the map, and its replicas never catch up. Such a node
+ * keeps the cluster at the floor. */
+static void exclude_old_nodes(struct rpc_client *rpc,
+                              struct cluster_status *status)
 {
-    bool is_probed[PLACEMENT_NODES_MAX] = { false };
-    bool is_old[PLACEMENT_NODES_MAX] = { false };
     const struct cluster_map *map = status->map;
 
-    for (size_t i = 0; i < status->n_shards; i++) {
-        for (size_t j = 0; j < status->shards[i].n_replicas; j++) {
-            struct replica_status *replica = &status->shards[i].replicas[j];
-            ptrdiff_t n = cluster_map_node(map, replica->node) - map->nodes;
+    for (size_t i = 0; i < map->n_nodes; i++) {
+        struct node_status *node = &status->nodes[i];
 
-            if (!replica->up && status->nodes[n].up && !is_probed[n]) {
-                is_probed[n] = true;
-                is_old[n] = is_old_node(rpc, map, &map->nodes[n]);
-            }
-            if (!replica->up && is_old[n]) {
-                errmsg_set(&replica->failure,
-                           "older than release " LEVEL_FLOOR_RELEASE
-                           ", upgrade it");
-            }
+        if (node->up && is_old_node(rpc, map, &map->nodes[i])) {
+            gabion__node_stats_reply__free_unpacked(node->reply, nullptr);
+            *node = (struct node_status){
+                .id = node->id,
+                .address = node->address,
+                .is_old = true,
+                .failure = { "older than release " LEVEL_FLOOR_RELEASE
+                             ", upgrade it" }
+            };
         }
     }
 }
@@ -435,20 +437,17 @@ int status_query(struct rpc_client *rpc,
     }
     status.n_shards = map->n_shards;
     rc = query_all(rpc, &status, deadline_ms);
-    if (rc == 0) {
-        rc = key_status_query(rpc, &status);
-    }
     if (rc != 0) {
         goto fail;
+    }
+    if (map->feature_level == FEATURE_LEVEL_FLOOR) {
+        exclude_old_nodes(rpc, &status);
     }
     status.own_faults = malloc(sizeof *status.own_faults);
     if (status.own_faults != nullptr) {
         link_faults_get(rpc, LINK_FAULTS_MAX, status.own_faults);
     }
     health_assess(&status);
-    if (map->feature_level == FEATURE_LEVEL_FLOOR) {
-        explain_old_replicas(rpc, &status);
-    }
     *ret_status = status;
     return 0;
 
@@ -469,7 +468,6 @@ void status_clear(struct cluster_status *status)
          i++) {
         gabion__node_stats_reply__free_unpacked(status->nodes[i].reply,
                                                 nullptr);
-        free(status->nodes[i].keys);
     }
     gabion__list_snapshots_reply__free_unpacked(status->schedules, nullptr);
     gabion__list_snapshots_reply__free_unpacked(status->snapshots, nullptr);

@@ -31,18 +31,12 @@ struct served_calls {
     uint64_t sum_ns;
 };
 
-/* Whether a node's key file has a data key. */
-enum key_state {
-    KEY_UNCHECKED,
-    KEY_PRESENT,
-    KEY_MISSING
-};
-
 /* One node. */
 struct node_status {
     const char *address; /* borrowed from the map */
     uint32_t id;
-    bool up; /* it replied, as the expected node */
+    bool up;     /* it replied, as the expected node */
+    bool is_old; /* not up: its release is no longer served */
     /* Its data directory is unknown to the map, so its previous blocks are
      * lost. */
     bool is_new;
@@ -52,12 +46,11 @@ struct node_status {
     bool has_clock;             /* it reported its time */
     struct errmsg failure;      /* why it is not up */
     struct errmsg conf_warning; /* about its cluster.conf; "": none */
-    enum key_state *keys; /* owned: for each key of the map; NULL: not up */
-    uint64_t machine;     /* equal for the nodes of a host; 0: unknown */
-    uint64_t filesystem;  /* equal for nodes that share one */
-    uint64_t total;       /* bytes of its filesystem */
-    uint64_t available;   /* bytes that may still be stored */
-    uint64_t used;        /* bytes on the disk */
+    uint64_t machine;           /* equal for the nodes of a host; 0: unknown */
+    uint64_t filesystem;        /* equal for nodes that share one */
+    uint64_t total;             /* bytes of its filesystem */
+    uint64_t available;         /* bytes that may still be stored */
+    uint64_t used;              /* bytes on the disk */
     uint64_t n_blocks;
     uint64_t block_bytes;    /* of these blocks */
     uint64_t instance;       /* random id of the running process */
@@ -66,12 +59,11 @@ struct node_status {
     uint64_t n_held_orphans; /* by a mass-deletion alarm; 0: no alarm */
     int64_t clock_offset_ms; /* its clock minus the local clock */
     int64_t clock_error_ms;  /* uncertainty of clock_offset_ms */
-    /* Like filesystem, total and available; 0 if its release reports none. */
+    /* Like filesystem, total and available; 0 if it cannot measure them. */
     uint64_t metadata_filesystem, metadata_total, metadata_available;
     Gabion__NodeStatsReply
         *reply; /* owned: for its certificates; NULL: it is not up */
-    /* by this process; zero if its release does not report them */
-    struct served_calls served[LATENCY_KINDS];
+    struct served_calls served[LATENCY_KINDS]; /* by this process */
 };
 
 /* One replica of a metadata shard. */

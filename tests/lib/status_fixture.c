@@ -20,7 +20,7 @@ static void answer_node(struct rpc_request *request, void *context)
     const Gabion__NodeStatsRequest *question =
         (const Gabion__NodeStatsRequest *)rpc_request_message(request);
     struct fake *fake = context;
-    protobuf_c_boolean has_key = fake->key_error == 0;
+    protobuf_c_boolean has_key = !fake->lacks_key;
     Gabion__NodeStatsReply reply;
 
     gabion__node_stats_reply__init(&reply);
@@ -91,22 +91,18 @@ static void answer_shard(struct rpc_request *request, void *context)
     rpc_reply(request, &reply.base, nullptr, 0, 0);
 }
 
-static void answer_key(struct rpc_request *request, void *context)
+static void answer_map(struct rpc_request *request, void *context)
 {
     const struct fake *fake = context;
-    Gabion__GetKeyReply reply;
-
-    gabion__get_key_reply__init(&reply);
-    reply.error = fake->key_error;
-    rpc_reply(request, &reply.base, nullptr, 0, 0);
-}
-
-static void answer_map(struct rpc_request *request, void *)
-{
     Gabion__GetMapReply reply;
 
     gabion__get_map_reply__init(&reply);
     reply.map = cluster_map_encode(map);
+    if (fake->stale_level != 0) {
+        reply.map->version--;
+        reply.map->feature_level = fake->stale_level;
+    }
+    reply.version = reply.map->version;
     rpc_reply(request, &reply.base, nullptr, 0, 0);
     gabion__cluster_map__free_unpacked(reply.map, nullptr);
 }
@@ -116,8 +112,7 @@ static void start_fake(struct fake *fake, uint32_t id)
     const struct rpc_binding methods[] = {
         { &rpc_block_node_stats, answer_node, fake },
         { &rpc_meta_shard_stats, answer_shard, fake },
-        { &rpc_cluster_get_key, answer_key, fake },
-        { &rpc_cluster_get_map, answer_map, nullptr },
+        { &rpc_cluster_get_map, answer_map, fake },
     };
     struct errmsg msg = { "" };
 
@@ -129,7 +124,7 @@ static void start_fake(struct fake *fake, uint32_t id)
                            .applied = 4999,
                            .certificate_left_s = INT64_C(100) * 86400 };
     ck_assert_msg(rpc_server_new(&(struct rpc_guard){ .listen = "127.0.0.1:0" },
-                                 methods, 4, 1, &fake->server, &msg) == 0,
+                                 methods, 3, 1, &fake->server, &msg) == 0,
                   "%s", msg.text);
     ck_assert_int_eq(rpc_server_start(fake->server), 0);
 }

@@ -38,8 +38,9 @@ struct fake {
     uint64_t machine;
     bool disk_is_failing;
     bool metadata_disk_is_failing;
-    bool lists_key; /* false: an older version, which only confirms it */
-    int key_error;  /* 0: it has the map's only key */
+    bool lists_key; /* its map has the only key */
+    bool lacks_key;
+    uint32_t stale_level; /* not 0: it has the previous map, with this level */
     uint32_t n_members, n_voters;
     uint64_t n_held_orphans;
     int64_t ahead_s; /* its clock */

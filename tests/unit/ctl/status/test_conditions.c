@@ -214,8 +214,8 @@ static void lose_key(void)
     scene.map->keys = ARENA_NEW(&scene_arena, typeof(*scene.map->keys), 1);
     scene.map->n_keys = 1;
     for (uint32_t i = 0; i < N_NODES; i++) {
-        scene.nodes[i].keys =
-            NEW(enum key_state, i == 0 ? KEY_MISSING : KEY_PRESENT);
+        scene.nodes[i].reply->has_key = NEW(protobuf_c_boolean, i != 0);
+        scene.nodes[i].reply->n_has_key = 1;
     }
 }
 

@@ -8,6 +8,7 @@
 
 #include "cluster/health/host_tolerance.h"
 #include "cluster/snapshot/mirror_hold.h"
+#include "common/feature.h"
 #include "common/object/policy.h"
 #include "ctl/status/repair_wait.h"
 #include "tests/lib/status_fixture.h"
@@ -44,17 +45,28 @@ static enum repair_wait_result await_repair(void)
     return repair_wait(rpc, map, &options, nullptr, stderr, &msg);
 }
 
+/* Node 5 has no replica. A node that merely lags behind stays up. */
+START_TEST(a_node_below_the_floor_counts_as_down)
+{
+    map->version = 3;
+    map->feature_level = FEATURE_LEVEL_FLOOR;
+    fakes[4].stale_level = FEATURE_LEVEL_FLOOR;
+    check_status(HEALTH_GOOD, 2, "full redundancy");
+    fakes[4].stale_level = FEATURE_LEVEL_FLOOR - 1;
+    check_status(HEALTH_DEGRADED, 1,
+                 "node 5 on 127.0.0.1 is older than release");
+}
+
 static const struct {
-    /* + has the key, - lacks it; older releases: y has it, n lacks it, ?
-     * refuses */
+    /* + has the key, - lacks it, ? does not know of it yet */
     const char *nodes;
     enum status_health health;
     int n_losable;
     const char *text;
 } key_cases[] = {
     { "+++++", HEALTH_GOOD, 2, "full redundancy" },
-    { "++yyy", HEALTH_GOOD, 2, "full redundancy" },
-    { "++++n", HEALTH_DEGRADED, 2, "node 5 lacks data key 3" },
+    { "++???", HEALTH_UNKNOWN, 1, "unknown: 3 nodes with unchecked keys" },
+    { "++++-", HEALTH_DEGRADED, 2, "node 5 lacks data key 3" },
     { "++---", HEALTH_DEGRADED, 1, "degraded: 3 nodes without a data key" },
     { "+----", HEALTH_AT_RISK, 0, "nodes 2, 3, 4 and 5 lack" },
     { "-----", HEALTH_AT_RISK, -1, "some data may be unavailable" },
@@ -70,10 +82,8 @@ START_TEST(data_survives_only_with_its_key)
     for (size_t i = 0; i < N_NODES; i++) {
         char state = key_cases[_i].nodes[i];
 
-        fakes[i].lists_key = strchr("+-", state) != nullptr;
-        if (strchr("+y", state) == nullptr) {
-            fakes[i].key_error = state == '?' ? EACCES : ENOKEY;
-        }
+        fakes[i].lists_key = state != '?';
+        fakes[i].lacks_key = state == '-';
     }
     check_status(key_cases[_i].health, key_cases[_i].n_losable,
                  key_cases[_i].text);
@@ -237,6 +247,7 @@ int main(void)
 
     tcase_set_timeout(tcase, 120);
     tcase_add_checked_fixture(tcase, start_all, stop_all);
+    tcase_add_test(tcase, a_node_below_the_floor_counts_as_down);
     tcase_add_loop_test(tcase, data_survives_only_with_its_key, 0,
                         sizeof key_cases / sizeof *key_cases);
     tcase_add_test(tcase, a_weak_coding_is_named_and_healthy_only_if_chosen);
