@@ -12,6 +12,7 @@
 #include "common/fd_io.h"
 #include "common/log.h"
 #include "common/rpc/express/express_budget.h"
+#include "common/supervisor.h"
 #include "common/thread/signal_set.h"
 
 #include "gateway/backend.h"
@@ -166,6 +167,7 @@ static int serve(const struct gateway_options *options, struct errmsg *msg)
     if (backend != nullptr) {
         service_attach(service, backend);
         log_info("ready buckets=%s", options->buckets);
+        (void)supervisor_report(SUPERVISOR_READY);
         monitor_until_stopped(service, backend);
         drain(service, options->shutdown_timeout_ms);
     }

@@ -21,6 +21,7 @@
 #include "common/rpc/express/express_budget.h"
 #include "common/rpc/grpc/rpc_accept.h"
 #include "common/rpc/grpc/rpc_self_check.h"
+#include "common/supervisor.h"
 #include "common/thread/signal_set.h"
 #include "common/thread/worker.h"
 #include "common/tls/identity.h"
@@ -159,6 +160,7 @@ static const char *describe_fault(enum data_fault fault)
     restart_disconnect();
     log_error("%s error=\"%s\" delay_ms=%" PRId64, describe_fault(fault),
               reason, next.delay_ms);
+    (void)supervisor_report(SUPERVISOR_DOWN);
     rc = restart_exec(&next, process->argv);
     log_error("cannot restart error=\"%s\"", err_text(rc));
     _exit(EXIT_NODE);
@@ -213,6 +215,7 @@ static int supervise(const struct process *process,
         log_info("ready node=%" PRIu32 " address=%s port=%d", options->id,
                  address, node_port(node));
         notify_send("READY=1");
+        (void)supervisor_report(SUPERVISOR_READY);
         rc = worker_start(&watchdog, "watchdog", ping_watchdog, node, 0);
         if (rc == 0) {
             rc = wait_for_end(process, node, monitor, &signo, msg);

@@ -17,6 +17,7 @@
 #include "common/config.h"
 #include "common/encoding.h"
 #include "common/log.h"
+#include "common/supervisor.h"
 #include "common/thread/signal_set.h"
 #include "common/thread/worker.h"
 #include "ctl/dashboard/events.h"
@@ -247,9 +248,11 @@ int dashboard_run(const struct dashboard_options *options,
     (void)signal(SIGPIPE, SIG_IGN);
     rc = start(&dashboard, msg);
     if (rc == 0) {
-        (void)fprintf(file, "dashboard at %s\n",
-                      web_server_url(dashboard.server));
-        (void)fflush(file);
+        if (!supervisor_report(SUPERVISOR_READY)) {
+            (void)fprintf(file, "dashboard at %s\n",
+                          web_server_url(dashboard.server));
+            (void)fflush(file);
+        }
         (void)sigwait(&signals, &signal_number);
         worker_stop(&dashboard.worker);
         rc = save_history(&dashboard, msg);

@@ -11,6 +11,7 @@
 
 #include "common/clock.h"
 #include "common/memory/arena.h"
+#include "common/supervisor.h"
 #include "common/thread/signal_set.h"
 #include "ctl/notify/notice_sender.h"
 #include "ctl/notify/notify_shell.h"
@@ -157,7 +158,9 @@ void notify_watch(const struct notify_options *options, FILE *file)
 
     watch_init(&watch, options);
     notice_sender_init(&sender, clock_mono_ms());
-    (void)fputs("watching the cluster\n", stderr);
+    if (!supervisor_report(SUPERVISOR_READY)) {
+        (void)fputs("watching the cluster\n", stderr);
+    }
     do {
         struct notice notice = observe(&watch);
 

@@ -9,6 +9,9 @@
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "common/log.h"
+#include "common/supervisor.h"
+#include "common/text/match.h"
 #include "ctl/server/subprocess.h"
 
 constexpr int PAUSE_MS_MIN = 500;
@@ -33,7 +36,6 @@ void children_add(struct children *children, struct child *child)
 {
     assert(children->n < CHILDREN_MAX && child->pid == 0);
     assert(child->main != nullptr);
-    assert(child->name == nullptr || child->ready_text != nullptr);
     for (size_t i = 0; i < children->n; i++) {
         assert(children->list[i] != child);
     }
@@ -43,36 +45,42 @@ void children_add(struct children *children, struct child *child)
 
 /* ------------------------------------------------------------------ output */
 
-static void relay_line(const struct children *children, struct child *child)
+/* A line that lacks the time and level of common/log.h counts as an error. */
+static void relay_message(const struct children *children, struct child *child)
 {
-    const char *line = child->line;
-    bool is_routine;
+    enum log_level level = LOG_ERROR;
+    const char *text = child->line;
+    char name[sizeof "error"];
+    int start = 0;
 
-    child->line[child->line_size] = '\0';
-    child->line_size = 0;
-    is_routine = strstr(line, "Z info audit ") != nullptr ||
-                         strstr(line, "Z warn ") != nullptr
-                     ? children->is_quiet
-                     : strstr(line, "Z info ") != nullptr;
-    if ((!child->is_ready || child->is_down) &&
-        strstr(line, child->ready_text) != nullptr) {
-        child->is_ready = true;
-        child->is_down = false;
-        is_routine = true;
-    } else if (child->down_text != nullptr &&
-               strstr(line, child->down_text) != nullptr) {
-        child->is_down = true;
+    if (sscanf(text, "%*[-0-9T:.]Z %5s %n", name, &start) == 1 &&
+        log_level_parse(name, &level) == 0) {
+        text += start;
     }
-    if (!is_routine && strstr(line, "Z warn ") == nullptr &&
-        strstr(line, "Z info ") == nullptr) {
-        const char *text = strstr(line, "Z error ");
+    bool is_routine = level == LOG_WARN || text_starts_with(text, "audit ")
+                          ? children->is_quiet
+                          : level == LOG_INFO;
 
+    if (level == LOG_ERROR) {
         child->n_errors++;
-        errmsg_set(&child->last_error, "%s",
-                   text != nullptr ? text + strlen("Z error ") : line);
+        errmsg_set(&child->last_error, "%s", text);
     }
     if (children->is_verbose || !is_routine) {
-        (void)fprintf(stderr, "[%s] %s\n", child->name, line);
+        (void)fprintf(stderr, "[%s] %s\n", child->name, child->line);
+    }
+}
+
+static void relay_line(const struct children *children, struct child *child)
+{
+    child->line[child->line_size] = '\0';
+    child->line_size = 0;
+    if (strcmp(child->line, SUPERVISOR_READY) == 0) {
+        child->is_ready = true;
+        child->is_down = false;
+    } else if (strcmp(child->line, SUPERVISOR_DOWN) == 0) {
+        child->is_down = true;
+    } else {
+        relay_message(children, child);
     }
 }
 

@@ -17,18 +17,16 @@ struct child;
  * program. */
 typedef int child_main_fn(const struct child *child);
 
-/* The caller zeroes it and sets the first five members, which are borrowed. */
+/* The caller zeroes it and sets the first three members, which are borrowed. */
 struct child {
     const char *name; /* NULL: a task, which runs once and prints directly */
     child_main_fn *main;
     void *context;
-    const char *ready_text; /* part of the line that reports readiness */
-    const char *down_text;  /* of one that reports an outage; may be NULL */
 
-    pid_t pid;     /* 0: not running */
-    int status;    /* of waitpid(2), once it has ended */
-    bool is_ready; /* it has printed `ready_text` */
-    bool is_down;  /* it has ended or printed `down_text` since it was ready */
+    pid_t pid;          /* 0: not running */
+    int status;         /* of waitpid(2), once it has ended */
+    bool is_ready;      /* it has reported so: see common/supervisor.h */
+    bool is_down;       /* it has ended or reported an outage since then */
     bool is_restarting; /* children_restart() has requested its end */
     unsigned n_ends;
     unsigned n_errors;        /* lines that report one */

@@ -80,8 +80,6 @@ void server_nodes_sync(struct server_nodes *nodes)
                                      disk->node, disk->path),
                 .main = run_node,
                 .context = node,
-                .ready_text = " ready node=",
-                .down_text = " delay_ms=", /* before a restart in place */
             };
             children_add(&nodes->children, &node->daemon);
         }

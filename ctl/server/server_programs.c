@@ -12,6 +12,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "common/supervisor.h"
 #include "ctl/server/server_files.h"
 #include "ctl/server/server_state.h"
 #include "ctl/server/server_tasks.h"
@@ -48,6 +49,7 @@ static int execute(struct command *command, const char *folder)
     for (size_t i = 0; i < sizeof withheld / sizeof *withheld; i++) {
         (void)unsetenv(withheld[i]); /* NOLINT: one thread */
     }
+    (void)setenv(SUPERVISOR_VARIABLE, "1", 1); /* NOLINT: one thread */
     if (getrlimit(RLIMIT_NOFILE, &limit) == 0) {
         limit.rlim_cur =
             limit.rlim_max < DESCRIPTORS_MAX ? limit.rlim_max : DESCRIPTORS_MAX;
@@ -126,7 +128,6 @@ static int run_gateway(const struct child *child)
     add_variable(&command, "--create-buckets=", "GABION_S3_CREATE_BUCKETS");
     add_variable(&command, "--default-origins=", "GABION_S3_DEFAULT_ORIGINS");
     add_variable(&command, "--trusted-proxies=", "GABION_S3_TRUSTED_PROXIES");
-    add_word(&command, "--log-level=", "info"); /* for the ready_text */
     return execute(&command, "gateway");
 }
 
@@ -162,26 +163,22 @@ static int run_notifier(const struct child *child)
 
 struct child server_programs_gateway(struct server_disks *disks)
 {
-    return (struct child){ .name = "s3",
-                           .main = run_gateway,
-                           .context = disks,
-                           .ready_text = " ready buckets=" };
+    return (
+        struct child){ .name = "s3", .main = run_gateway, .context = disks };
 }
 
 struct child server_programs_dashboard(struct server_disks *disks)
 {
     return (struct child){ .name = "dashboard",
                            .main = run_dashboard,
-                           .context = disks,
-                           .ready_text = "dashboard at " };
+                           .context = disks };
 }
 
 struct child server_programs_notifier(struct server_disks *disks)
 {
     return (struct child){ .name = "notify",
                            .main = run_notifier,
-                           .context = disks,
-                           .ready_text = "watching the cluster" };
+                           .context = disks };
 }
 
 /* ------------------------------------------------------------------- tools */

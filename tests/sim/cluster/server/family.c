@@ -91,6 +91,9 @@ static void execute(struct member *member)
         member->process = process_run(old->machine, name, "storaged_main",
                                       (const char *const *)member->argv);
         free(name);
+        for (char *const *text = old->environment; *text != nullptr; text++) {
+            process_set_variable(member->process, *text);
+        }
     }
     member->process->relay = append_log;
     member->process->umask = old->umask;
