@@ -1,5 +1,6 @@
 common_sources += files(
   'rpc_args.c',
+  'rpc_batch.c',
   'rpc_call.c',
   'rpc_caller.c',
   'rpc_channel.c',

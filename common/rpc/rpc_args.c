@@ -140,13 +140,6 @@ grpc_call *rpc_grpc_call(grpc_channel *channel,
                                     nullptr);
 }
 
-grpc_metadata rpc_header(const char *text)
-{
-    return (grpc_metadata){ .key =
-                                grpc_slice_from_static_string(RPC_HEADER_KEY),
-                            .value = grpc_slice_from_copied_string(text) };
-}
-
 bool rpc_status_is_reply(grpc_status_code status)
 {
     return status != GRPC_STATUS_UNAVAILABLE && status != GRPC_STATUS_UNKNOWN &&

@@ -42,10 +42,6 @@ grpc_call *rpc_grpc_call(grpc_channel *channel,
                          const char *method,
                          int64_t deadline_ms);
 
-/* RPC_HEADER_KEY with a copy of `text`, which must be printable ASCII. The
- * caller releases the value. */
-grpc_metadata rpc_header(const char *text);
-
 /* Whether a call that ended with `status` shows that the server responds. */
 bool rpc_status_is_reply(grpc_status_code status);
 

@@ -47,46 +47,19 @@ static size_t choose_lane(const struct rpc_queue *queue,
     return turn > 0 ? RPC_RELAY_LANE + turn : (size_t)impl->call->lane;
 }
 
-/* See common/rpc/path/relay.c. */
-static void add_relay_header(struct rpc_call_impl *impl, grpc_op *op)
-{
-    char text[RPC_HEADER_SIZE];
-
-    (void)snprintf(text, sizeof text, "%" PRIu32 " %s", impl->peer->node,
-                   impl->call->method->path);
-    impl->header = rpc_header(text);
-    op->data.send_initial_metadata.count = 1;
-    op->data.send_initial_metadata.metadata = &impl->header;
-}
-
+/* For the header, see common/rpc/path/relay.c. */
 static void start_batch(struct rpc_exchange *exchange)
 {
     struct rpc_call_impl *impl =
         CONTAINER_OF(exchange, struct rpc_call_impl, exchange);
-    grpc_op ops[6];
-    grpc_call_error error;
+    char header[RPC_HEADER_SIZE];
 
-    memset(ops, 0, sizeof ops);
-    ops[0].op = GRPC_OP_SEND_INITIAL_METADATA;
     if (impl->relay != nullptr) {
-        add_relay_header(impl, &ops[0]);
+        (void)snprintf(header, sizeof header, "%" PRIu32 " %s",
+                       impl->peer->node, impl->call->method->path);
     }
-    ops[1].op = GRPC_OP_SEND_MESSAGE;
-    ops[1].data.send_message.send_message = impl->sent;
-    ops[2].op = GRPC_OP_SEND_CLOSE_FROM_CLIENT;
-    ops[3].op = GRPC_OP_RECV_INITIAL_METADATA;
-    ops[3].data.recv_initial_metadata.recv_initial_metadata =
-        &impl->initial_metadata;
-    ops[4].op = GRPC_OP_RECV_MESSAGE;
-    ops[4].data.recv_message.recv_message = &impl->received;
-    ops[5].op = GRPC_OP_RECV_STATUS_ON_CLIENT;
-    ops[5].data.recv_status_on_client.trailing_metadata =
-        &impl->trailing_metadata;
-    ops[5].data.recv_status_on_client.status = &impl->status;
-    ops[5].data.recv_status_on_client.status_details = &impl->details;
-    error = grpc_call_start_batch(exchange->call, ops, sizeof ops / sizeof *ops,
-                                  &impl->event, nullptr);
-    assert(error == GRPC_CALL_OK);
+    rpc_batch_start(&impl->batch, exchange->call,
+                    impl->relay != nullptr ? header : nullptr, &impl->event);
 }
 
 static void run_event(struct rpc_event *event, bool is_ok);
@@ -117,7 +90,7 @@ static bool begin_express(struct rpc_queue *queue, struct rpc_call_impl *impl)
         return false;
     }
     queue->express[queue->n_express++] = impl;
-    request.message = grpc_byte_buffer_copy(impl->sent);
+    request.message = grpc_byte_buffer_copy(impl->batch.sent);
     (void)express_wire_send(impl->exchange.wire, &request);
     return true;
 }
@@ -170,7 +143,7 @@ static int try_start(struct rpc_queue *queue,
         return -ENOMEM;
     }
     rc = rpc_message_pack(call->request, call->payload, call->payload_offset,
-                          call->payload_size, &impl->sent);
+                          call->payload_size, &impl->batch.sent);
     if (rc != 0) {
         free(impl);
         return rc;
@@ -181,9 +154,6 @@ static int try_start(struct rpc_queue *queue,
     impl->peer = peer;
     impl->relay = __atomic_load_n(&peer->relay, __ATOMIC_ACQUIRE);
     impl->started_ns = clock_mono_ns();
-    grpc_metadata_array_init(&impl->initial_metadata);
-    grpc_metadata_array_init(&impl->trailing_metadata);
-    impl->details = grpc_empty_slice();
     impl->exchange = (struct rpc_exchange){
         .method =
             impl->relay != nullptr ? RPC_FORWARD_METHOD : call->method->path,
@@ -195,7 +165,7 @@ static int try_start(struct rpc_queue *queue,
     };
     rc = enter_queue(queue, impl);
     if (rc != 0) {
-        grpc_byte_buffer_destroy(impl->sent);
+        grpc_byte_buffer_destroy(impl->batch.sent);
         free(impl);
     }
     return rc;
@@ -247,7 +217,7 @@ void rpc_call_cancel(struct rpc_call *call)
 /* Map a status from gRPC or from rpc_request.c to a negative errno. */
 static int status_error(const struct rpc_call_impl *impl)
 {
-    switch (impl->status) {
+    switch (impl->batch.status) {
     case GRPC_STATUS_OK:
         return 0;
     case GRPC_STATUS_CANCELLED:
@@ -283,9 +253,9 @@ static void note_failure(struct rpc_call_impl *impl)
     impl->reason =
         own != nullptr
             ? strdup(own)
-            : strndup((const char *)GRPC_SLICE_START_PTR(impl->details),
-                      GRPC_SLICE_LENGTH(impl->details));
-    cause = impl->status == GRPC_STATUS_UNAVAILABLE
+            : strndup((const char *)GRPC_SLICE_START_PTR(impl->batch.details),
+                      GRPC_SLICE_LENGTH(impl->batch.details));
+    cause = impl->batch.status == GRPC_STATUS_UNAVAILABLE
                 ? rpc_texts_find_cause(rpc_call_reason(impl->call))
                 : RPC_CAUSE_UNKNOWN;
     if (cause == RPC_CAUSE_DAMAGE) {
@@ -295,16 +265,16 @@ static void note_failure(struct rpc_call_impl *impl)
     }
     log_debug("rpc failed method=%s peer=%s error=%s status=%d detail=\"%s\"",
               impl->call->method->path, impl->peer->address,
-              err_text(impl->call->rc), (int)impl->status,
+              err_text(impl->call->rc), (int)impl->batch.status,
               rpc_call_reason(impl->call));
 }
 
 static void decode_reply(struct rpc_call_impl *impl)
 {
     struct rpc_call *call = impl->call;
-    grpc_byte_buffer *received = impl->received;
+    grpc_byte_buffer *received = impl->batch.received;
 
-    impl->received = nullptr;
+    impl->batch.received = nullptr;
     call->rc =
         rpc_message_unpack(call->method->reply_type, received, &impl->reply);
     if (call->rc == -EBADMSG) {
@@ -316,13 +286,13 @@ static void decode_reply(struct rpc_call_impl *impl)
 /* A long poll is slow, and is cancelled, by design. */
 static void note_symptoms(const struct rpc_call_impl *impl, int64_t duration_ns)
 {
-    bool is_broken = impl->status == GRPC_STATUS_UNAVAILABLE;
+    bool is_broken = impl->batch.status == GRPC_STATUS_UNAVAILABLE;
     bool is_stuck = duration_ns >= STUCK_NS;
     unsigned symptoms = RPC_SYMPTOM_SLOW;
 
     if (!impl->exchange.is_prompt || (is_broken && !is_stuck)) {
         symptoms = is_broken ? RPC_SYMPTOM_FAILED : 0;
-    } else if (!rpc_status_is_reply(impl->status)) {
+    } else if (!rpc_status_is_reply(impl->batch.status)) {
         symptoms |=
             RPC_SYMPTOM_UNANSWERED | (is_stuck ? RPC_SYMPTOM_FAILED : 0);
     }
@@ -339,7 +309,7 @@ static void count_call(const struct rpc_call_impl *impl)
     int64_t duration_ns = clock_mono_ns() - impl->started_ns;
 
     if (duration_ns >= SLOW_NS ||
-        (call->rc != 0 && !rpc_status_is_reply(impl->status))) {
+        (call->rc != 0 && !rpc_status_is_reply(impl->batch.status))) {
         note_symptoms(impl, duration_ns);
     }
     rpc_client_count(impl->queue->client, rpc_metrics_name(call->method->path),
@@ -350,19 +320,7 @@ static void count_call(const struct rpc_call_impl *impl)
 /* Release what is needed only while the call is in flight. */
 static void end_grpc_call(struct rpc_call_impl *impl)
 {
-    grpc_metadata_array_destroy(&impl->initial_metadata);
-    grpc_metadata_array_destroy(&impl->trailing_metadata);
-    grpc_slice_unref(impl->details);
-    if (impl->relay != nullptr) {
-        grpc_slice_unref(impl->header.value);
-    }
-
-    if (impl->received != nullptr) {
-        grpc_byte_buffer_destroy(impl->received);
-        impl->received = nullptr;
-    }
-    grpc_byte_buffer_destroy(impl->sent);
-    impl->sent = nullptr;
+    rpc_batch_clear(&impl->batch);
     if (impl->exchange.call != nullptr) {
         grpc_call_unref(impl->exchange.call);
         impl->exchange.call = nullptr;
@@ -396,9 +354,9 @@ void rpc_call_finish(struct rpc_call_impl *impl)
     LIST_REMOVE(impl, link);
     queue->n_in_flight--;
     (void)pthread_mutex_unlock(&queue->lock);
-    impl->status =
-        rpc_link_end(rpc_call_link(impl), &impl->exchange, impl->status);
-    rpc_peer_record_status(impl->peer, impl->status);
+    impl->batch.status =
+        rpc_link_end(rpc_call_link(impl), &impl->exchange, impl->batch.status);
+    rpc_peer_record_status(impl->peer, impl->batch.status);
     call->rc = status_error(impl);
     if (call->rc == 0) {
         decode_reply(impl);
@@ -412,10 +370,9 @@ void rpc_call_finish(struct rpc_call_impl *impl)
     leave_queue(queue);
 }
 
-/* Runs on a server's poller. */
-static void run_event(struct rpc_event *event, bool is_ok)
+/* Runs on a server's poller. Failures are reported in the status. */
+static void run_event(struct rpc_event *event, bool)
 {
-    (void)is_ok; /* failures are reported in the status */
     rpc_call_finish((struct rpc_call_impl *)event);
 }
 

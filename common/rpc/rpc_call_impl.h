@@ -6,6 +6,7 @@
 
 #include <grpc/grpc.h>
 
+#include "common/rpc/rpc_batch.h"
 #include "common/rpc/rpc_client.h"
 #include "common/rpc/rpc_event.h"
 #include "common/rpc/rpc_message.h"
@@ -46,17 +47,7 @@ struct rpc_call_impl {
     int64_t started_ns;       /* clock_mono_ns() */
     struct rpc_message reply; /* its header is call->reply meanwhile */
     char *reason;             /* owned: see rpc_call_reason(); may be NULL */
-
-    /* gRPC writes these until the batch has completed. */
-    grpc_metadata header;       /* with a relay */
-    grpc_byte_buffer *sent;     /* owned */
-    grpc_byte_buffer *received; /* owned; NULL when no message came */
-    grpc_metadata_array initial_metadata;
-    grpc_metadata_array trailing_metadata;
-    grpc_status_code status;
-    grpc_slice details;
-    const char *
-        error; /* owned, for gpr_free(): all causes of a failure; may be NULL */
+    struct rpc_batch batch;
 };
 
 static inline struct rpc_link *rpc_call_link(const struct rpc_call_impl *impl)

@@ -9,6 +9,7 @@
 #include <grpc/byte_buffer_reader.h>
 
 #include "common/rpc/rpc_args.h"
+#include "common/rpc/rpc_batch.h"
 #include "common/rpc/rpc_event.h"
 
 struct rpc_probe {
@@ -17,13 +18,7 @@ struct rpc_probe {
     struct rpc_dialer *own; /* owned; may be NULL */
     grpc_call *call;        /* owned */
     int rc;
-
-    /* gRPC writes these until the batch has completed. */
-    grpc_metadata_array initial_metadata;
-    grpc_metadata_array trailing_metadata;
-    grpc_status_code status;
-    grpc_slice details;
-    grpc_byte_buffer *received; /* owned; NULL: no message */
+    struct rpc_batch batch;
 };
 
 static void unref(struct rpc_probe *probe)
@@ -31,47 +26,18 @@ static void unref(struct rpc_probe *probe)
     if (__atomic_sub_fetch(&probe->n_refs, 1, __ATOMIC_ACQ_REL) > 0) {
         return;
     }
-    grpc_metadata_array_destroy(&probe->initial_metadata);
-    grpc_metadata_array_destroy(&probe->trailing_metadata);
-    grpc_slice_unref(probe->details);
-    if (probe->received != nullptr) {
-        grpc_byte_buffer_destroy(probe->received);
-    }
+    rpc_batch_clear(&probe->batch);
     grpc_call_unref(probe->call);
     rpc_dialer_free(probe->own);
     free(probe);
 }
 
-static void on_finished(struct rpc_event *event, bool is_ok)
+static void on_finished(struct rpc_event *event, bool)
 {
     struct rpc_probe *probe = (struct rpc_probe *)event;
 
-    (void)is_ok; /* failures are reported in the status */
-    probe->rc = rpc_status_is_reply(probe->status) ? 0 : -EHOSTUNREACH;
+    probe->rc = rpc_status_is_reply(probe->batch.status) ? 0 : -EHOSTUNREACH;
     unref(probe);
-}
-
-static void start_batch(struct rpc_probe *probe)
-{
-    grpc_op ops[5];
-    grpc_call_error error;
-
-    memset(ops, 0, sizeof ops);
-    ops[0].op = GRPC_OP_SEND_INITIAL_METADATA;
-    ops[1].op = GRPC_OP_SEND_CLOSE_FROM_CLIENT;
-    ops[2].op = GRPC_OP_RECV_INITIAL_METADATA;
-    ops[2].data.recv_initial_metadata.recv_initial_metadata =
-        &probe->initial_metadata;
-    ops[3].op = GRPC_OP_RECV_STATUS_ON_CLIENT;
-    ops[3].data.recv_status_on_client.trailing_metadata =
-        &probe->trailing_metadata;
-    ops[3].data.recv_status_on_client.status = &probe->status;
-    ops[3].data.recv_status_on_client.status_details = &probe->details;
-    ops[4].op = GRPC_OP_RECV_MESSAGE;
-    ops[4].data.recv_message.recv_message = &probe->received;
-    error = grpc_call_start_batch(probe->call, ops, sizeof ops / sizeof *ops,
-                                  &probe->event, nullptr);
-    assert(error == GRPC_CALL_OK);
 }
 
 struct rpc_probe *rpc_probe_start(grpc_channel *channel,
@@ -90,10 +56,7 @@ struct rpc_probe *rpc_probe_start(grpc_channel *channel,
     probe->own = own;
     probe->call = rpc_grpc_call(channel, cq, method, INT64_MAX);
     probe->rc = -EINPROGRESS;
-    grpc_metadata_array_init(&probe->initial_metadata);
-    grpc_metadata_array_init(&probe->trailing_metadata);
-    probe->details = grpc_empty_slice();
-    start_batch(probe);
+    rpc_batch_start(&probe->batch, probe->call, nullptr, &probe->event);
     return probe;
 }
 
@@ -111,9 +74,10 @@ void rpc_probe_get_reply(const struct rpc_probe *probe,
     grpc_slice whole;
 
     assert(probe->rc != -EINPROGRESS);
-    *ret_reply = (struct rpc_probe_reply){ .status = probe->status };
-    if (probe->status != GRPC_STATUS_OK || probe->received == nullptr ||
-        grpc_byte_buffer_reader_init(&reader, probe->received) == 0) {
+    *ret_reply = (struct rpc_probe_reply){ .status = probe->batch.status };
+    if (probe->batch.status != GRPC_STATUS_OK ||
+        probe->batch.received == nullptr ||
+        grpc_byte_buffer_reader_init(&reader, probe->batch.received) == 0) {
         return;
     }
     whole = grpc_byte_buffer_reader_readall(&reader);

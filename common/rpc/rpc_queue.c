@@ -141,9 +141,9 @@ static bool advance_express(struct rpc_call_impl *impl)
     if (express_wire_is_sending(wire)) { /* a server must not reply so early */
         express_wire_break(wire, EXPRESS_LOST);
     }
-    impl->status = reply.status;
-    impl->details = grpc_slice_from_copied_string(reply.text);
-    impl->received = reply.message;
+    impl->batch.status = reply.status;
+    impl->batch.details = grpc_slice_from_copied_string(reply.text);
+    impl->batch.received = reply.message;
     return true;
 }
 
@@ -163,7 +163,7 @@ static bool leave_wire(struct rpc_call_impl *impl)
         impl->call->was_repeated = true;
         return false;
     }
-    impl->status = GRPC_STATUS_UNAVAILABLE;
+    impl->batch.status = GRPC_STATUS_UNAVAILABLE;
     return true;
 }
 

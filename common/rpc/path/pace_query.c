@@ -31,7 +31,7 @@ static void start(struct pace_query *query, int64_t now_ms)
  * queue of a slow link also breaks connections, so it stays avoided. */
 static void take_result(struct pace_query *query, int64_t now_ms)
 {
-    grpc_status_code status = query->call.status;
+    grpc_status_code status = query->call.batch.status;
 
     query->is_hung =
         !rpc_status_is_reply(status) && (query->is_slow || query->is_hung ||

@@ -36,9 +36,9 @@ static void enter(struct path_exam *exam, enum exam_state state, int64_t now_ms)
 static void on_answer(struct raw_call *call)
 {
     struct path_exam *exam = CONTAINER_OF(call, struct path_exam, query);
-    bool can_relay = call->status == GRPC_STATUS_OK;
+    bool can_relay = call->batch.status == GRPC_STATUS_OK;
     bool is_reached =
-        can_relay || call->status == GRPC_STATUS_FAILED_PRECONDITION;
+        can_relay || call->batch.status == GRPC_STATUS_FAILED_PRECONDITION;
 
     if (is_reached) {
         exam->witness = exam->witnesses[exam->index];

@@ -2,21 +2,17 @@
 
 #include <assert.h>
 #include <errno.h>
-#include <string.h>
 
 #include "common/container.h"
 
-static void on_finished(struct rpc_event *event, bool is_ok)
+static void on_finished(struct rpc_event *event, bool)
 {
     struct raw_call *call = CONTAINER_OF(event, struct raw_call, event);
 
-    (void)is_ok; /* failures are reported in the status */
     if (call->link != nullptr) {
-        call->status = rpc_link_end(call->link, &call->exchange, call->status);
+        call->batch.status =
+            rpc_link_end(call->link, &call->exchange, call->batch.status);
     }
-    grpc_metadata_array_destroy(&call->initial_metadata);
-    grpc_metadata_array_destroy(&call->trailing_metadata);
-    grpc_slice_unref(call->metadata.value);
     grpc_call_unref(call->exchange.call);
     rpc_dialer_free(call->dialer);
     call->is_running = false;
@@ -26,31 +22,8 @@ static void on_finished(struct rpc_event *event, bool is_ok)
 static void start_batch(struct rpc_exchange *exchange)
 {
     struct raw_call *call = CONTAINER_OF(exchange, struct raw_call, exchange);
-    grpc_op ops[6];
-    grpc_call_error error;
 
-    call->metadata = rpc_header(call->header);
-    memset(ops, 0, sizeof ops);
-    ops[0].op = GRPC_OP_SEND_INITIAL_METADATA;
-    ops[0].data.send_initial_metadata.count = 1;
-    ops[0].data.send_initial_metadata.metadata = &call->metadata;
-    ops[1].op = GRPC_OP_SEND_CLOSE_FROM_CLIENT;
-    ops[2].op = GRPC_OP_RECV_INITIAL_METADATA;
-    ops[2].data.recv_initial_metadata.recv_initial_metadata =
-        &call->initial_metadata;
-    ops[3].op = GRPC_OP_RECV_MESSAGE;
-    ops[3].data.recv_message.recv_message = &call->received;
-    ops[4].op = GRPC_OP_RECV_STATUS_ON_CLIENT;
-    ops[4].data.recv_status_on_client.trailing_metadata =
-        &call->trailing_metadata;
-    ops[4].data.recv_status_on_client.status = &call->status;
-    ops[4].data.recv_status_on_client.status_details = &call->details;
-    ops[5].op = GRPC_OP_SEND_MESSAGE;
-    ops[5].data.send_message.send_message = call->sent;
-    error = grpc_call_start_batch(exchange->call, ops,
-                                  call->sent != nullptr ? 6 : 5, &call->event,
-                                  nullptr);
-    assert(error == GRPC_CALL_OK);
+    rpc_batch_start(&call->batch, exchange->call, call->header, &call->event);
 }
 
 static void prepare(struct raw_call *call)
@@ -59,9 +32,6 @@ static void prepare(struct raw_call *call)
     call->is_running = true;
     call->event.run = on_finished;
     call->exchange.start = start_batch;
-    call->details = grpc_empty_slice();
-    grpc_metadata_array_init(&call->initial_metadata);
-    grpc_metadata_array_init(&call->trailing_metadata);
 }
 
 int raw_call_start(struct raw_call *call, struct rpc_link *link)
@@ -75,7 +45,7 @@ int raw_call_start(struct raw_call *call, struct rpc_link *link)
         start_batch(&call->exchange);
     } else if (rc != -EINPROGRESS) {
         call->is_running = false;
-        call->status = GRPC_STATUS_UNAVAILABLE;
+        call->batch.status = GRPC_STATUS_UNAVAILABLE;
         return rc;
     }
     return 0;
@@ -115,9 +85,5 @@ void raw_call_abort(struct raw_call *call)
 
 void raw_call_clear(struct raw_call *call)
 {
-    grpc_byte_buffer_destroy(call->sent);
-    grpc_byte_buffer_destroy(call->received);
-    grpc_slice_unref(call->details);
-    call->sent = call->received = nullptr;
-    call->details = grpc_empty_slice();
+    rpc_batch_clear(&call->batch);
 }

@@ -5,6 +5,7 @@
 #include <grpc/grpc.h>
 
 #include "common/rpc/rpc_args.h"
+#include "common/rpc/rpc_batch.h"
 #include "common/rpc/rpc_event.h"
 #include "common/rpc/rpc_link.h"
 
@@ -14,23 +15,16 @@ struct raw_call {
      * rpc_event. */
     struct rpc_exchange exchange;
     char header[RPC_HEADER_SIZE]; /* the value of RPC_HEADER_KEY */
-    grpc_byte_buffer *sent;       /* owned; NULL: no message */
+    struct rpc_batch batch;       /* the request's message, and the results */
     /* Runs on the thread of the queue. It must call raw_call_clear(). */
     void (*done)(struct raw_call *call);
 
-    /* Results. The first two outlast raw_call_clear(). */
     bool is_running;
-    grpc_status_code status;
-    grpc_slice details;
-    grpc_byte_buffer *received; /* owned; NULL: no message */
 
     /* Private. */
     struct rpc_event event;
     struct rpc_link *link;     /* borrowed; NULL with `dialer` */
     struct rpc_dialer *dialer; /* owned */
-    grpc_metadata metadata;
-    grpc_metadata_array initial_metadata;
-    grpc_metadata_array trailing_metadata;
 };
 
 /* Start the call on a link, from the thread of its queue.
@@ -48,5 +42,5 @@ void raw_call_cancel(struct raw_call *call);
 /* Cancel a call whose queue no thread serves any more, and wait for `done`. */
 void raw_call_abort(struct raw_call *call);
 
-/* Release the messages and the details. */
+/* Release the batch. Its status remains. */
 void raw_call_clear(struct raw_call *call);

@@ -51,7 +51,7 @@ struct forward {
 
 static grpc_status_code status_for_caller(const struct forward *forward)
 {
-    grpc_status_code status = forward->call.status;
+    grpc_status_code status = forward->call.batch.status;
 
     if (status == GRPC_STATUS_CANCELLED) {
         return GRPC_STATUS_UNAVAILABLE;
@@ -71,11 +71,11 @@ static void on_forwarded(struct raw_call *call)
     (void)pthread_mutex_lock(&forward->relay->lock);
     LIST_REMOVE(forward, link);
     (void)pthread_mutex_unlock(&forward->relay->lock);
-    errmsg_set(&details, "%.*s", (int)GRPC_SLICE_LENGTH(call->details),
-               (const char *)GRPC_SLICE_START_PTR(call->details));
+    errmsg_set(&details, "%.*s", (int)GRPC_SLICE_LENGTH(call->batch.details),
+               (const char *)GRPC_SLICE_START_PTR(call->batch.details));
     rpc_request_reply_raw(forward->request, status_for_caller(forward),
-                          details.text, call->received);
-    call->received = nullptr;
+                          details.text, call->batch.received);
+    call->batch.received = nullptr;
     raw_call_clear(call);
     free(forward);
 }
@@ -112,14 +112,14 @@ static void start_forward(struct forward *forward, struct rpc_peer *target)
     if (forward->is_probe) {
         rpc_peer_suspect(target, RPC_SYMPTOM_REPORTED);
     } else {
-        forward->call.sent = rpc_request_take_raw(forward->request);
+        forward->call.batch.sent = rpc_request_take_raw(forward->request);
     }
     (void)pthread_mutex_lock(&relay->lock);
     LIST_INSERT_HEAD(&relay->forwards, forward, link);
     rc = relay->is_stopped ? -ECANCELED : raw_call_start(&forward->call, link);
     (void)pthread_mutex_unlock(&relay->lock);
     if (rc != 0) {
-        forward->call.status = GRPC_STATUS_UNAVAILABLE;
+        forward->call.batch.status = GRPC_STATUS_UNAVAILABLE;
         on_forwarded(&forward->call);
     }
 }
