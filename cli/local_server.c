@@ -1,7 +1,6 @@
 #include "cli/local_server.h"
 
 #include <assert.h>
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -13,6 +12,7 @@
 
 #include "cli/node_files.h"
 #include "common/fd_io.h"
+#include "common/local_dir.h"
 
 #define NAME "gabion-server"
 constexpr unsigned HOMES_MAX = 4;
@@ -291,16 +291,11 @@ static struct local_server *search(const char *home,
 {
     struct local_server *server =
         load_if_matching(home, LOCAL_SERVER_CURRENT, query, arena);
-    struct dirent **entries = nullptr;
-    int n = server == nullptr ? scandir(home, &entries, nullptr, alphasort) : 0;
+    LOCAL_NAMES(names, home, "[!.]*", alphasort);
 
-    for (int i = 0; i < n; i++) {
-        if (server == nullptr && entries[i]->d_name[0] != '.') {
-            server = load_if_matching(home, entries[i]->d_name, query, arena);
-        }
-        free(entries[i]);
+    for (size_t i = 0; i < names.n && server == nullptr; i++) {
+        server = load_if_matching(home, names.entries[i]->d_name, query, arena);
     }
-    free(entries);
     return server;
 }
 

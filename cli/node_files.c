@@ -1,9 +1,7 @@
 #include "cli/node_files.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <fnmatch.h>
 #include <inttypes.h>
 #include <pwd.h>
 #include <stdio.h>
@@ -16,6 +14,7 @@
 #include "common/config/setting.h"
 #include "common/config/text_file.h"
 #include "common/fd_io.h"
+#include "common/local_dir.h"
 #include "common/memory/arena.h"
 #include "common/rpc_address.h"
 
@@ -365,34 +364,23 @@ static int read_conf(const char *dir,
     return rc != 0 ? rc : config_read(path, &format, ret_conf, msg);
 }
 
-static int is_conf(const struct dirent *entry)
-{
-    return fnmatch(CONF_PREFIX "+([0-9]).conf", entry->d_name, FNM_EXTMATCH) ==
-           0;
-}
-
 int node_files_list(const char *dir,
                     struct node_files_list *list,
                     struct errmsg *msg)
 {
-    struct dirent **entries = nullptr;
-    int n = scandir(dir, &entries, is_conf, versionsort);
-    int rc = n >= 0 || errno == ENOENT ? 0 : -errno;
+    LOCAL_NAMES(names, dir, CONF_PREFIX "+([0-9]).conf", versionsort);
+    int rc = names.rc == -ENOENT ? 0 : names.rc;
 
     if (rc != 0) {
         errmsg_set(msg, "cannot read %s: %s", dir, err_text(rc));
     }
-    for (int i = 0; i < n; i++) {
+    for (size_t i = 0; i < names.n && rc == 0; i++) {
+        rc = ARRAY_GROW(&list->confs, list->n);
         if (rc == 0) {
-            rc = ARRAY_GROW(&list->confs, list->n);
+            rc = read_conf(dir, names.entries[i]->d_name,
+                           &list->confs[list->n++], msg);
         }
-        if (rc == 0) {
-            rc = read_conf(dir, entries[i]->d_name, &list->confs[list->n++],
-                           msg);
-        }
-        free(entries[i]);
     }
-    free(entries);
     return rc;
 }
 

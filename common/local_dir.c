@@ -2,8 +2,15 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <fnmatch.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
+
+static int is_entry(const struct dirent *entry)
+{
+    return strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0;
+}
 
 struct local_dir local_dir_open(int at, const char *path)
 {
@@ -39,9 +46,35 @@ bool local_dir_next(struct local_dir *dir)
         }
         dir->name = entry->d_name;
         dir->type = entry->d_type;
-        if (strcmp(dir->name, ".") != 0 && strcmp(dir->name, "..") != 0) {
+        if (is_entry(entry)) {
             return true;
         }
     }
     return false;
+}
+
+struct local_names local_names_read(const char *path,
+                                    const char *pattern,
+                                    local_names_order *order)
+{
+    struct dirent **entries = nullptr;
+    int n = scandir(path, &entries, is_entry, order);
+    struct local_names names = { entries, 0, n < 0 ? -errno : 0 };
+
+    for (int i = 0; i < n; i++) {
+        if (fnmatch(pattern, entries[i]->d_name, FNM_EXTMATCH) == 0) {
+            entries[names.n++] = entries[i];
+        } else {
+            free(entries[i]);
+        }
+    }
+    return names;
+}
+
+void local_names_close(struct local_names *names)
+{
+    for (size_t i = 0; i < names->n; i++) {
+        free(names->entries[i]);
+    }
+    free(names->entries);
 }

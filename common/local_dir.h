@@ -23,3 +23,24 @@ void local_dir_close(struct local_dir *dir);
 
 /* Go to the next entry but "." and "..". Returns whether there is one. */
 bool local_dir_next(struct local_dir *dir);
+
+/* A sorted list, which later changes of the directory leave as it is. */
+struct local_names {
+    struct dirent **entries; /* owned */
+    size_t n;
+    int rc; /* the error of scandir(3); the list is then empty */
+};
+
+typedef int local_names_order(const struct dirent **, const struct dirent **);
+
+/* Declare `names`, which lasts until the end of the block. It has the entries
+ * of `path` but "." and ".." that match `pattern` as with FNM_EXTMATCH. `order`
+ * is alphasort or versionsort. */
+#define LOCAL_NAMES(names, path, pattern, order)                           \
+    struct local_names names __attribute__((cleanup(local_names_close))) = \
+        local_names_read(path, pattern, order)
+
+struct local_names local_names_read(const char *path,
+                                    const char *pattern,
+                                    local_names_order *order);
+void local_names_close(struct local_names *names);

@@ -6,7 +6,6 @@
 #include "client/ledger/journal_dir.h"
 
 #include <assert.h>
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -18,6 +17,7 @@
 
 #include "common/checksum.h"
 #include "common/fd_io.h"
+#include "common/local_dir.h"
 
 #define CONTROL_NAME "control"
 
@@ -229,50 +229,28 @@ void journal_dir_close(struct journal_dir *dir)
 
 /* ---------------------------------------------------------------- listings */
 
-static int is_not_hidden(const struct dirent *entry)
-{
-    return entry->d_name[0] != '.';
-}
-
-static int is_segment(const struct dirent *entry)
-{
-    return strncmp(entry->d_name, JOURNAL_LOG_PREFIX,
-                   strlen(JOURNAL_LOG_PREFIX)) == 0;
-}
-
-static void free_entries(struct dirent **entries, int n)
-{
-    for (int i = 0; i < n; i++) {
-        free(entries[i]);
-    }
-    free(entries);
-}
-
 bool journal_dir_has_segments(const char *path)
 {
-    struct dirent **entries = nullptr;
-    int n = scandir(path, &entries, is_segment, nullptr);
+    LOCAL_NAMES(names, path, JOURNAL_LOG_PREFIX "*", alphasort);
 
-    free_entries(entries, n);
-    return n > 0 || (n < 0 && errno != ENOENT && errno != ENOTDIR);
+    return names.n > 0 ||
+           (names.rc != 0 && names.rc != -ENOENT && names.rc != -ENOTDIR);
 }
 
 /* `control` goes first, so that no replay finds a part of the segments. */
 void journal_dir_remove(const char *path)
 {
     int fd = open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
-    struct dirent **entries = nullptr;
-    int n;
 
     if (fd < 0) {
         return;
     }
     (void)unlinkat(fd, CONTROL_NAME, 0);
-    n = scandirat(fd, ".", &entries, is_not_hidden, nullptr);
-    for (int i = 0; i < n; i++) {
-        (void)unlinkat(fd, entries[i]->d_name, 0);
+    LOCAL_NAMES(names, path, "[!.]*", alphasort);
+
+    for (size_t i = 0; i < names.n; i++) {
+        (void)unlinkat(fd, names.entries[i]->d_name, 0);
     }
-    free_entries(entries, n);
     (void)close(fd);
     (void)rmdir(path);
 }
@@ -281,13 +259,12 @@ void journal_dir_visit(const char *folder,
                        journal_visitor *visit,
                        void *context)
 {
-    struct dirent **entries = nullptr;
+    LOCAL_NAMES(names, folder, "[!.]*", alphasort);
     struct arena arena = { 0 };
-    int n = scandir(folder, &entries, is_not_hidden, alphasort);
 
-    for (int i = 0; i < n; i++) {
+    for (size_t i = 0; i < names.n; i++) {
         const char *path =
-            arena_printf(&arena, "%s/%s", folder, entries[i]->d_name);
+            arena_printf(&arena, "%s/%s", folder, names.entries[i]->d_name);
         struct journal_dir dir;
         int rc = journal_dir_open(path, &dir);
 
@@ -300,6 +277,5 @@ void journal_dir_visit(const char *folder,
         }
         journal_dir_close(&dir);
     }
-    free_entries(entries, n);
     arena_close(&arena);
 }

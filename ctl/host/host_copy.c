@@ -9,7 +9,6 @@
 #include "ctl/host/host_copy.h"
 
 #include <assert.h>
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <fnmatch.h>
@@ -27,6 +26,7 @@
 #include "common/clock.h"
 #include "common/copied_disk.h"
 #include "common/fd_io.h"
+#include "common/local_dir.h"
 #include "common/memory/arena.h"
 
 #define UNFINISHED "copying"
@@ -78,35 +78,11 @@ static int fail_from(const struct pass *pass, const struct entry *entry, int rc)
     return fail_to(entry->from, rc, pass->msg) != 0 ? -EREMOTEIO : 0;
 }
 
-static int is_entry(const struct dirent *entry)
-{
-    return strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0;
-}
-
-/* Returns the number of entries, which belong to `arena`, or an error. */
-static int list(const char *path,
-                struct arena *arena,
-                struct dirent ***ret_entries)
-{
-    int n = scandir(path, ret_entries, is_entry, alphasort);
-
-    if (n < 0) {
-        return -errno;
-    }
-    arena_defer(arena, free, *ret_entries);
-    for (int i = 0; i < n; i++) {
-        arena_defer(arena, free, (*ret_entries)[i]);
-    }
-    return n;
-}
-
 /* NOLINTNEXTLINE(misc-no-recursion): a copy has at most DEPTH_MAX levels */
 int host_copy_remove(const char *path, struct errmsg *msg)
 {
     struct arena arena = { 0 };
-    struct dirent **entries = nullptr;
     struct stat status;
-    int n;
     int rc = 0;
 
     if (lstat(path, &status) != 0) {
@@ -115,10 +91,11 @@ int host_copy_remove(const char *path, struct errmsg *msg)
     if (!S_ISDIR(status.st_mode)) {
         return fail_to(path, unlink(path) == 0 ? 0 : -errno, msg);
     }
-    n = list(path, &arena, &entries);
-    for (int i = 0; i < n && rc == 0; i++) {
+    LOCAL_NAMES(names, path, "*", alphasort);
+
+    for (size_t i = 0; i < names.n && rc == 0; i++) {
         rc = host_copy_remove(
-            arena_printf(&arena, "%s/%s", path, entries[i]->d_name), msg);
+            arena_printf(&arena, "%s/%s", path, names.entries[i]->d_name), msg);
     }
     arena_close(&arena);
     return rc != 0 ? rc : fail_to(path, rmdir(path) == 0 ? 0 : -errno, msg);
@@ -299,12 +276,11 @@ static bool is_skipped(const struct pass *pass,
 static int prune(const struct pass *pass, const struct entry *dir)
 {
     struct arena arena = { 0 };
-    struct dirent **entries = nullptr;
-    int n = list(dir->to, &arena, &entries);
-    int rc = fail_to(dir->to, MIN(n, 0), pass->msg);
+    LOCAL_NAMES(names, dir->to, "*", alphasort);
+    int rc = fail_to(dir->to, names.rc, pass->msg);
 
-    for (int i = 0; i < n && rc == 0; i++) {
-        const char *name = entries[i]->d_name;
+    for (size_t i = 0; i < names.n && rc == 0; i++) {
+        const char *name = names.entries[i]->d_name;
         struct stat status;
 
         if (!is_skipped(pass, dir, name) &&
@@ -350,8 +326,6 @@ static int close_dir(const struct pass *pass, const struct entry *dir)
 static int copy_entry(struct pass *pass, struct entry *entry)
 {
     struct arena arena = { 0 };
-    struct dirent **entries = nullptr;
-    int n;
     int rc;
 
     if ((entry->depth == 0 ? stat : lstat)(entry->from, &entry->original) !=
@@ -364,10 +338,15 @@ static int copy_entry(struct pass *pass, struct entry *entry)
     if (!S_ISDIR(entry->original.st_mode)) {
         return S_ISLNK(entry->original.st_mode) ? copy_link(pass, entry) : 0;
     }
-    n = entry->depth < DEPTH_MAX ? list(entry->from, &arena, &entries) : -ELOOP;
-    rc = n >= 0 ? make_dir(pass, entry) : fail_from(pass, entry, n);
-    for (int i = 0; i < n && rc == 0; i++) {
-        const char *name = entries[i]->d_name;
+    LOCAL_NAMES(names, entry->from, "*", alphasort);
+
+    rc = entry->depth < DEPTH_MAX ? names.rc : -ELOOP;
+    if (rc != 0) {
+        return fail_from(pass, entry, rc);
+    }
+    rc = make_dir(pass, entry);
+    for (size_t i = 0; i < names.n && rc == 0; i++) {
+        const char *name = names.entries[i]->d_name;
         struct entry child = {
             .from = arena_printf(&arena, "%s/%s", entry->from, name),
             .to = arena_printf(&arena, "%s/%s", entry->to, name),
@@ -377,7 +356,7 @@ static int copy_entry(struct pass *pass, struct entry *entry)
         rc = is_skipped(pass, entry, name) ? 0 : copy_entry(pass, &child);
     }
     arena_close(&arena);
-    return rc == 0 && n >= 0 ? close_dir(pass, entry) : rc;
+    return rc == 0 ? close_dir(pass, entry) : rc;
 }
 
 /* ------------------------------------------------------------------- passes */
@@ -490,21 +469,17 @@ int host_copy_release(const char *to, struct errmsg *msg)
 int host_copy_discard(const char *to, struct errmsg *msg)
 {
     struct arena arena = { 0 };
-    struct dirent **entries = nullptr;
-    int n;
     int rc;
 
     if (!host_copy_exists(to)) {
         return 0;
     }
-    n = list(to, &arena, &entries);
-    rc = fail_to(to, MIN(n, 0), msg);
-    for (int i = 0; i < n && rc == 0; i++) {
-        const char *name = entries[i]->d_name;
+    LOCAL_NAMES(names, to, "!(" UNFINISHED "|lost+found)", alphasort);
 
-        if (strcmp(name, UNFINISHED) != 0 && strcmp(name, "lost+found") != 0) {
-            rc = host_copy_remove(arena_printf(&arena, "%s/%s", to, name), msg);
-        }
+    rc = fail_to(to, names.rc, msg);
+    for (size_t i = 0; i < names.n && rc == 0; i++) {
+        rc = host_copy_remove(
+            arena_printf(&arena, "%s/%s", to, names.entries[i]->d_name), msg);
     }
     if (rc == 0) {
         rc = fail_to(to,

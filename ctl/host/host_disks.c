@@ -1,7 +1,7 @@
 #include "ctl/host/host_disks.h"
 
-#include <dirent.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <fnmatch.h>
 #include <stdlib.h>
 #include <string.h>
@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "common/array.h"
+#include "common/local_dir.h"
 #include "common/text/path.h"
 
 /* These have a meaning in storaged.conf or in a systemd unit. */
@@ -165,16 +166,14 @@ int host_disks_check_only(const char *path,
                           const char *pattern,
                           struct errmsg *msg)
 {
-    DIR *dir = opendir(path);
-    const struct dirent *entry;
-    int rc = 0;
+    LOCAL_DIR(dir, AT_FDCWD, path);
+    int rc = dir.rc;
 
-    if (dir == nullptr) {
-        rc = -errno;
+    if (rc != 0) {
         errmsg_set(msg, "cannot read %s: %s", path, err_text(rc));
         return rc;
     }
-    if (faccessat(dirfd(dir), "superblock", F_OK, 0) == 0) {
+    if (faccessat(dir.fd, "superblock", F_OK, 0) == 0) {
         errmsg_set(msg,
                    "%s is not empty, it has the data of a node, which files "
                    "may depend on: to use it again, make it the 'data' of that "
@@ -182,18 +181,16 @@ int host_disks_check_only(const char *path,
                    path);
         rc = -ENOTEMPTY;
     }
-    /* NOLINTNEXTLINE(concurrency-mt-unsafe): the stream is this thread's */
-    while (rc == 0 && (entry = readdir(dir)) != nullptr) {
-        if (fnmatch("@(.|..|lost+found)", entry->d_name, FNM_EXTMATCH) != 0 &&
-            fnmatch(pattern, entry->d_name, FNM_EXTMATCH) != 0) {
+    while (rc == 0 && local_dir_next(&dir)) {
+        if (strcmp(dir.name, "lost+found") != 0 &&
+            fnmatch(pattern, dir.name, FNM_EXTMATCH) != 0) {
             errmsg_set(msg,
                        "%s is not empty, it has '%s': a node needs an empty "
                        "disk or directory",
-                       path, entry->d_name);
+                       path, dir.name);
             rc = -ENOTEMPTY;
         }
     }
-    (void)closedir(dir);
     return rc;
 }
 

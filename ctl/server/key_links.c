@@ -1,6 +1,5 @@
 #include "ctl/server/key_links.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <fnmatch.h>
@@ -13,6 +12,7 @@
 
 #include "cli/node_files.h"
 #include "common/fd_io.h"
+#include "common/local_dir.h"
 #include "ctl/host/host_mounts.h"
 #include "ctl/server/server_files.h"
 
@@ -197,19 +197,13 @@ static int remove_leftovers(struct key_store *store,
                             const char *pattern,
                             struct errmsg *msg)
 {
-    struct dirent **entries = nullptr;
-    int n = scandir(dir, &entries, nullptr, alphasort);
-    int rc = n < 0 ? server_files_describe(-errno, dir, msg) : 0;
+    LOCAL_NAMES(names, dir, pattern, alphasort);
+    int rc = server_files_describe(names.rc, dir, msg);
 
-    for (int i = 0; i < n; i++) {
-        const char *name = entries[i]->d_name;
-
-        if (rc == 0 && fnmatch(pattern, name, FNM_EXTMATCH) == 0) {
-            rc = remove_leftover(store, key_store_path(store, dir, name), msg);
-        }
-        free(entries[i]);
+    for (size_t i = 0; i < names.n && rc == 0; i++) {
+        rc = remove_leftover(
+            store, key_store_path(store, dir, names.entries[i]->d_name), msg);
     }
-    free(entries);
     return rc;
 }
 

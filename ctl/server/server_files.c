@@ -1,6 +1,5 @@
 #include "ctl/server/server_files.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -13,6 +12,7 @@
 #include "cli/node_files.h"
 #include "common/config.h"
 #include "common/fd_io.h"
+#include "common/local_dir.h"
 #include "ctl/cluster/create.h"
 #include "ctl/host/host_control.h"
 
@@ -174,19 +174,16 @@ int server_files_read_node(const char *path,
                            uint32_t *ret_node,
                            struct errmsg *msg)
 {
-    struct dirent **entries = nullptr;
-    int n = scandir(path, &entries, nullptr, nullptr);
-    int rc = n < 0 ? server_files_describe(-errno, path, msg) : 0;
+    LOCAL_NAMES(names, path, SERVER_NODE_PREFIX "*", alphasort);
+    int rc = server_files_describe(names.rc, path, msg);
 
     *ret_node = 0;
-    for (int i = 0; i < n; i++) {
-        const char *name = entries[i]->d_name;
+    for (size_t i = 0; i < names.n; i++) {
         uint64_t id;
 
-        if (strncmp(name, SERVER_NODE_PREFIX, strlen(SERVER_NODE_PREFIX)) ==
-                0 &&
-            config_parse_uint(name + strlen(SERVER_NODE_PREFIX), 1, UINT16_MAX,
-                              &id) == 0) {
+        if (config_parse_uint(names.entries[i]->d_name +
+                                  strlen(SERVER_NODE_PREFIX),
+                              1, UINT16_MAX, &id) == 0) {
             if (*ret_node != 0) {
                 errmsg_set(msg, "%s has the directories of several nodes",
                            path);
@@ -194,9 +191,7 @@ int server_files_read_node(const char *path,
             }
             *ret_node = (uint32_t)id;
         }
-        free(entries[i]);
     }
-    free(entries);
     return rc == 0 && *ret_node == 0
                ? host_disks_check_only(path, PREPARATIONS, msg)
                : rc;

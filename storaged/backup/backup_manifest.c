@@ -1,6 +1,5 @@
 #include "storaged/backup/backup_manifest.h"
 
-#include <dirent.h>
 #include <endian.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -15,6 +14,7 @@
 
 #include "common/checksum.h"
 #include "common/fd_io.h"
+#include "common/local_dir.h"
 #include "storaged/meta/db/meta_copy.h"
 #include "storaged/state/state_file.h"
 
@@ -133,27 +133,22 @@ char *backup_manifest_find_later(const char *dir,
 {
     char real[PATH_MAX], path[PATH_MAX + NAME_MAX + 1];
     int64_t newest_ns = list->taken_ns;
-    const struct dirent *entry;
     const char *parent;
     char *found = nullptr;
     struct stat own;
-    DIR *siblings;
 
     *ret_later = nullptr;
     if (realpath(dir, real) == nullptr || stat(real, &own) != 0) {
         return nullptr;
     }
     parent = dirname(real); /* NOLINT: glibc's is thread-safe */
-    siblings = opendir(parent);
-    if (siblings == nullptr) {
-        return nullptr;
-    }
-    /* NOLINTNEXTLINE: a private stream */
-    while ((entry = readdir(siblings)) != nullptr) {
+    LOCAL_DIR(siblings, AT_FDCWD, parent);
+
+    while (local_dir_next(&siblings)) {
         Gabion__Backup *other;
         char *copy;
 
-        (void)snprintf(path, sizeof path, "%s/%s", parent, entry->d_name);
+        (void)snprintf(path, sizeof path, "%s/%s", parent, siblings.name);
         other = load_owned(path, own.st_uid);
         if (other == nullptr || other->cluster != list->cluster ||
             other->taken_ns <= newest_ns || other->taken_ns >= before_ns ||
@@ -167,6 +162,5 @@ char *backup_manifest_find_later(const char *dir,
         *ret_later = other;
         newest_ns = other->taken_ns;
     }
-    (void)closedir(siblings);
     return found;
 }

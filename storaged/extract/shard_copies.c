@@ -1,13 +1,12 @@
 #include "storaged/extract/shard_copies.h"
 
-#include <dirent.h>
 #include <errno.h>
-#include <fnmatch.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/local_dir.h"
 #include "common/log.h"
 #include "proto/metadata.pb-c.h"
 #include "storaged/convert/page_convert.h"
@@ -333,39 +332,11 @@ static int take_replica(struct shard_copies *copies,
     return 0;
 }
 
-/* For scandir(3). */
-static int is_shard(const struct dirent *entry)
-{
-    return fnmatch("shard-*.db", entry->d_name, 0) == 0;
-}
-
-/* For scandir(3). */
-static int is_damaged(const struct dirent *entry)
-{
-    return fnmatch("damaged-*", entry->d_name, 0) == 0;
-}
-
-/* For scandir(3). */
-static int is_outdated(const struct dirent *entry)
-{
-    return fnmatch("meta-outdated-*", entry->d_name, 0) == 0;
-}
-
-static void free_entries(struct dirent **entries, int n)
-{
-    for (int i = 0; i < n; i++) {
-        free(entries[i]);
-    }
-    free(entries);
-}
-
 static bool has_shards(const char *meta)
 {
-    struct dirent **entries = nullptr;
-    int n = scandir(meta, &entries, is_shard, nullptr);
+    LOCAL_NAMES(names, meta, "shard-*.db", alphasort);
 
-    free_entries(entries, n);
-    return n > 0;
+    return names.n > 0;
 }
 
 /* The directory with the replicas of `parent`/`name`, to be freed; NULL: out of
@@ -373,21 +344,20 @@ static bool has_shards(const char *meta)
  * with a damaged Raft log (storaged/scrub/db_files.h). */
 static char *find_meta(const char *parent, const char *name)
 {
-    struct dirent **entries = nullptr;
     char *meta;
-    int n;
 
     if (asprintf(&meta, "%s/%s", parent, name) < 0) {
         return nullptr;
     }
-    n = scandir(meta, &entries, is_damaged, alphasort);
-    for (int i = n - 1; i >= 0 && meta != nullptr && !has_shards(meta); i--) {
+    LOCAL_NAMES(names, meta, "damaged-*", alphasort);
+
+    for (size_t i = names.n; i-- > 0 && meta != nullptr && !has_shards(meta);) {
         free(meta);
-        if (asprintf(&meta, "%s/%s/%s", parent, name, entries[i]->d_name) < 0) {
+        if (asprintf(&meta, "%s/%s/%s", parent, name,
+                     names.entries[i]->d_name) < 0) {
             meta = nullptr;
         }
     }
-    free_entries(entries, n);
     return meta;
 }
 
@@ -431,14 +401,12 @@ int shard_copies_add(struct shard_copies *copies,
                      const char *scratch,
                      struct errmsg *msg)
 {
-    struct dirent **entries = nullptr;
-    int n = scandir(dir, &entries, is_outdated, alphasort);
+    LOCAL_NAMES(names, dir, "meta-outdated-*", alphasort);
     int rc = add_meta(copies, dir, "meta", scratch, msg);
 
-    for (int i = n - 1; i >= 0 && rc == 0; i--) {
-        rc = add_meta(copies, dir, entries[i]->d_name, scratch, msg);
+    for (size_t i = names.n; i-- > 0 && rc == 0;) {
+        rc = add_meta(copies, dir, names.entries[i]->d_name, scratch, msg);
     }
-    free_entries(entries, n);
     return rc;
 }
 

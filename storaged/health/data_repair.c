@@ -1,9 +1,7 @@
 #include "storaged/health/data_repair.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <fnmatch.h>
 #include <inttypes.h>
 #include <limits.h>
 #include <stdio.h>
@@ -11,6 +9,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/local_dir.h"
 #include "common/log.h"
 #include "storaged/join/formation_file.h"
 #include "storaged/join/metadata_lost.h"
@@ -107,23 +106,15 @@ static bool exists(const char *dir, const char *name)
     return access(path, F_OK) == 0 || (errno != ENOENT && errno != ENOTDIR);
 }
 
-/* Whether `name` is missing, or a directory whose entries all match. */
-static bool has_only(const char *dir, const char *name, const char *pattern)
+/* Whether `name` is missing, or a directory in which nothing matches. */
+static bool has_none(const char *dir, const char *name, const char *pattern)
 {
     char path[PATH_MAX];
-    struct dirent **entries = nullptr;
-    bool do_all_match;
-    int n;
 
     (void)snprintf(path, sizeof path, "%s/%s", dir, name);
-    n = scandir(path, &entries, nullptr, nullptr);
-    do_all_match = n >= 0 || errno == ENOENT;
-    for (int i = 0; i < n; i++) {
-        do_all_match &= fnmatch(pattern, entries[i]->d_name, FNM_EXTMATCH) == 0;
-        free(entries[i]);
-    }
-    free(entries);
-    return do_all_match;
+    LOCAL_NAMES(names, path, pattern, alphasort);
+
+    return names.n == 0 && (names.rc == 0 || names.rc == -ENOENT);
 }
 
 /* Whether the first start has ended before it had made all directories. Only
@@ -136,10 +127,10 @@ static bool is_unfinished(const char *dir)
     (void)snprintf(meta, sizeof meta, "%s/meta", dir);
     return exists(dir, "superblock") &&
            (lstat(meta, &status) != 0 || S_ISLNK(status.st_mode)) &&
-           has_only(dir, ".",
-                    "@(.|..|superblock?(.tmp)|lock|blocks|meta|lost+"
+           has_none(dir, ".",
+                    "!(superblock?(.tmp)|lock|blocks|meta|lost+"
                     "found|" DISK_PROBE_NAME ")") &&
-           has_only(dir, "blocks/segments", "@(.|..)");
+           has_none(dir, "blocks/segments", "*");
 }
 
 /* Whether a node has initialized the directory but has never joined a cluster

@@ -5,7 +5,6 @@
 #include "transfer/extract/local_target.h"
 
 #include <assert.h>
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
@@ -17,6 +16,7 @@
 
 #include "common/acl.h"
 #include "common/fd_io.h"
+#include "common/local_dir.h"
 #include "common/local_tree.h"
 #include "common/memory/arena.h"
 #include "common/object/policy.h"
@@ -474,23 +474,20 @@ static bool is_empty(int parent, const char *name)
 {
     bool is_top = strcmp(name, ".") == 0;
     int fd = local_tree_open_directory(parent, name);
-    DIR *dir = fd >= 0 ? fdopendir(fd) : nullptr;
-    const struct dirent *entry;
-    bool has_ended;
 
-    if (dir == nullptr) {
+    if (fd < 0) {
         return !is_top && fd == -EACCES;
     }
-    do {
-        entry = readdir(dir); // NOLINT(concurrency-mt-unsafe): a private stream
-        has_ended = entry == nullptr;
-    } while (!has_ended &&
-             (strcmp(entry->d_name, ".") == 0 ||
-              strcmp(entry->d_name, "..") == 0 ||
-              (is_top && strcmp(entry->d_name, LOST_AND_FOUND) == 0 &&
-               is_empty(fd, LOST_AND_FOUND))));
-    (void)closedir(dir);
-    return has_ended;
+    LOCAL_DIR(dir, fd, ".");
+
+    (void)close(fd);
+    while (local_dir_next(&dir)) {
+        if (!is_top || strcmp(dir.name, LOST_AND_FOUND) != 0 ||
+            !is_empty(dir.fd, LOST_AND_FOUND)) {
+            return false;
+        }
+    }
+    return dir.rc == 0;
 }
 
 static int open_existing(struct local_target *local)

@@ -1,6 +1,5 @@
 /* A store in a local folder. It holds the files of all users, so only its owner
  * can read it. Symbolic links in it are not followed. */
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -13,6 +12,7 @@
 #include "common/array.h"
 #include "common/container.h"
 #include "common/fd_io.h"
+#include "common/local_dir.h"
 #include "common/text/path.h"
 
 #include "transfer/store/store_impl.h"
@@ -197,35 +197,20 @@ static int get_range(struct store *store,
     return read_file(store, name, *range, false, buffer, msg);
 }
 
-/* Returns NULL at the end with errno 0, and after an error. */
-static const char *next_entry(DIR *dir, struct stat *ret_status)
+/* One bad inode must not hide the others, so it counts as empty. */
+static int find_size(const struct local_dir *dir, uint64_t *ret_size)
 {
-    for (;;) {
-        const struct dirent *entry;
+    struct stat status;
 
-        errno = 0;
-        entry = readdir(dir); // NOLINT(concurrency-mt-unsafe): a private stream
-        if (entry == nullptr) {
-            return nullptr;
-        }
-        if (strcmp(entry->d_name, ".") == 0 ||
-            strcmp(entry->d_name, "..") == 0) {
-            continue;
-        }
-        if (fstatat(dirfd(dir), entry->d_name, ret_status,
-                    AT_SYMLINK_NOFOLLOW) == 0) {
-            return entry->d_name;
-        }
-        if (errno == EIO || errno == EUCLEAN || errno == EBADMSG ||
-            errno == ENOTCONN || errno == ESTALE) {
-            ret_status->st_size =
-                0; /* one bad inode must not hide the others */
-            return entry->d_name;
-        }
-        if (errno != ENOENT) {
-            return nullptr;
-        }
+    *ret_size = 0;
+    if (fstatat(dir->fd, dir->name, &status, AT_SYMLINK_NOFOLLOW) == 0) {
+        *ret_size = (uint64_t)status.st_size;
+        return 0;
     }
+    return errno == EIO || errno == EUCLEAN || errno == EBADMSG ||
+                   errno == ENOTCONN || errno == ESTALE
+               ? 0
+               : -errno;
 }
 
 static int list_folder(struct store *store,
@@ -235,28 +220,24 @@ static int list_folder(struct store *store,
                        struct errmsg *msg)
 {
     int fd = openat(top_of(store), *folder != '\0' ? folder : ".", OPEN_FOLDER);
-    struct stat status;
-    const char *name;
-    DIR *dir;
     int rc = 0;
 
     if (fd < 0) {
         return errno == ENOENT ? 0
                                : describe(store, "list", folder, -errno, msg);
     }
-    dir = fdopendir(fd);
-    if (dir == nullptr) {
-        (void)close(fd);
-        return -ENOMEM;
+    LOCAL_DIR(dir, fd, ".");
+
+    (void)close(fd);
+    while (rc == 0 && local_dir_next(&dir)) {
+        uint64_t size;
+
+        rc = find_size(&dir, &size);
+        rc = rc == 0         ? visit(context, dir.name, size)
+             : rc == -ENOENT ? 0
+                             : describe(store, "list", folder, rc, msg);
     }
-    while (rc == 0 && (name = next_entry(dir, &status)) != nullptr) {
-        rc = visit(context, name, (uint64_t)status.st_size);
-    }
-    if (rc == 0) {
-        rc = describe(store, "list", folder, -errno, msg);
-    }
-    (void)closedir(dir);
-    return rc;
+    return rc != 0 ? rc : describe(store, "list", folder, dir.rc, msg);
 }
 
 static int remove_entry(int dir, const char *name)
