@@ -76,6 +76,18 @@ ssize_t fd_pread_all(int fd, void *data, size_t size, uint64_t offset)
     return read_loop(fd, data, size, &offset);
 }
 
+ssize_t fd_read_file(const char *path, char *ret_text, size_t size)
+{
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    ssize_t n = fd >= 0 ? fd_read_all(fd, ret_text, size - 1) : -errno;
+
+    if (fd >= 0) {
+        (void)close(fd);
+    }
+    ret_text[n > 0 ? n : 0] = '\0';
+    return n;
+}
+
 static int write_synced(int dir,
                         const char *name,
                         const void *data,
@@ -138,9 +150,9 @@ int fd_open_parent(const char *path)
     return fd;
 }
 
-int fd_sync_parent(const char *path)
+/* `fd` is a descriptor or an error. */
+static int sync_and_close(int fd)
 {
-    int fd = fd_open_parent(path);
     int rc;
 
     if (fd < 0) {
@@ -149,6 +161,18 @@ int fd_sync_parent(const char *path)
     rc = fsync(fd) == 0 ? 0 : -errno;
     (void)close(fd);
     return rc;
+}
+
+int fd_sync_path(const char *path)
+{
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+
+    return sync_and_close(fd >= 0 ? fd : -errno);
+}
+
+int fd_sync_parent(const char *path)
+{
+    return sync_and_close(fd_open_parent(path));
 }
 
 void fd_raise_limit(uint64_t wanted)

@@ -24,6 +24,10 @@ MUST_CHECK ssize_t fd_pread_all(int fd,
                                 size_t size,
                                 uint64_t offset);
 
+/* Read up to `size` - 1 bytes from the start of a file, and add a NUL. Returns
+ * their number. After an error the text is empty. */
+ssize_t fd_read_file(const char *path, char *ret_text, size_t size);
+
 /* Create or replace a file atomically and durably: write and sync `name`.tmp
  * with mode 0644, rename it, and sync the directory. `name` is a file name in
  * the directory `dir`, or any path if `dir` is AT_FDCWD. Callers must not
@@ -37,6 +41,9 @@ MUST_CHECK int fd_replace_file(int dir,
 /* Open the directory that contains `path`. Returns the descriptor, which the
  * caller closes, or the negative errno of open(2), or -ENOMEM. */
 MUST_CHECK int fd_open_parent(const char *path);
+
+/* Sync a file or a directory. */
+MUST_CHECK int fd_sync_path(const char *path);
 
 /* Sync the directory that contains `path`, to make a new name durable. */
 MUST_CHECK int fd_sync_parent(const char *path);

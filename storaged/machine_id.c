@@ -1,10 +1,10 @@
 #include "storaged/machine_id.h"
 
 #include <netinet/in.h>
-#include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
 
+#include "common/fd_io.h"
 #include "common/mix64.h"
 #include "common/rpc_address.h"
 
@@ -12,16 +12,14 @@
  */
 static uint64_t hash_boot_id(void)
 {
-    FILE *file = fopen("/proc/sys/kernel/random/boot_id", "re");
+    char id[64];
+    ssize_t size =
+        fd_read_file("/proc/sys/kernel/random/boot_id", id, sizeof id);
     uint64_t hash = 0;
 
-    if (file == nullptr) {
-        return 0;
+    for (ssize_t i = 0; i < size; i++) {
+        hash = mix64(hash + (unsigned char)id[i]);
     }
-    for (int c = fgetc(file); c != EOF; c = fgetc(file)) {
-        hash = mix64(hash + (uint64_t)c);
-    }
-    (void)fclose(file);
     return hash;
 }
 

@@ -6,22 +6,19 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "common/fd_io.h"
+
 /* "max", like a missing file, means no limit. */
 static uint64_t read_limit(const char *folder, const char *name)
 {
     char path[PATH_MAX];
     char text[32];
-    uint64_t limit = 0;
-    FILE *file = snprintf(path, sizeof path, "%s/%s", folder, name) < PATH_MAX
-                     ? fopen(path, "re")
-                     : nullptr;
+    uint64_t limit =
+        snprintf(path, sizeof path, "%s/%s", folder, name) < PATH_MAX &&
+                fd_read_file(path, text, sizeof text) > 0
+            ? strtoull(text, nullptr, 10)
+            : 0;
 
-    if (file != nullptr) {
-        limit = fgets(text, sizeof text, file) != nullptr
-                    ? strtoull(text, nullptr, 10)
-                    : 0;
-        (void)fclose(file);
-    }
     return limit != 0 ? limit : UINT64_MAX;
 }
 

@@ -1,6 +1,5 @@
 #include "common/thread/cpu_load.h"
 
-#include <fcntl.h>
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdlib.h>
@@ -28,14 +27,10 @@ static atomic_bool is_saturated;
 
 static bool read_uptime(struct uptime *ret_uptime)
 {
-    char text[64] = "";
+    char text[64];
     char *rest;
-    int fd = open("/proc/uptime", O_RDONLY | O_CLOEXEC);
-    ssize_t n = fd >= 0 ? fd_read_all(fd, text, sizeof text - 1) : -1;
+    ssize_t n = fd_read_file("/proc/uptime", text, sizeof text);
 
-    if (fd >= 0) {
-        (void)close(fd);
-    }
     ret_uptime->total = strtod(text, &rest);
     ret_uptime->idle = strtod(rest, nullptr);
     return n > 0;

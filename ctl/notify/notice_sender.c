@@ -19,18 +19,12 @@ constexpr int STATE_SIZE = 32;
 /* Errors: those of open(2) and read(2); -EBADMSG not a state file */
 static int read_state(struct notice_sender *sender)
 {
-    char text[STATE_SIZE] = "";
+    char text[STATE_SIZE];
+    ssize_t size = fd_read_file(sender->state, text, sizeof text);
     uint64_t condition;
-    ssize_t size;
-    int fd = open(sender->state, O_RDONLY | O_CLOEXEC);
 
-    if (fd < 0) {
-        return errno == ENOENT ? 0 : -errno;
-    }
-    size = fd_read_all(fd, text, sizeof text - 1);
-    (void)close(fd);
     if (size < 0) {
-        return (int)size;
+        return size == -ENOENT ? 0 : (int)size;
     }
     text[strcspn(text, "\n")] = '\0';
     if (strncmp(text, STATE_PREFIX, strlen(STATE_PREFIX)) != 0 ||

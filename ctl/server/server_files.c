@@ -130,13 +130,7 @@ int server_files_remove(const char *path, struct errmsg *msg)
 
 int server_files_sync(const char *path, struct errmsg *msg)
 {
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
-    int rc = fd >= 0 && fsync(fd) == 0 ? 0 : -errno;
-
-    if (fd >= 0) {
-        (void)close(fd);
-    }
-    return server_files_describe(rc, path, msg);
+    return server_files_describe(fd_sync_path(path), path, msg);
 }
 
 int server_files_sync_name(const char *path, struct errmsg *msg)

@@ -5,10 +5,12 @@
 #include <inttypes.h>
 #include <limits.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/param.h>
 
 #include "cli/node_files.h"
 #include "common/clock.h"
+#include "common/fd_io.h"
 #include "ctl/server/server_files.h"
 #include "ctl/server/server_state.h"
 
@@ -27,18 +29,11 @@ static const char *memory_path(struct server_disks *disks, uint32_t node)
 
 static uint64_t load(const char *path)
 {
-    FILE *file = path != nullptr ? fopen(path, "re") : nullptr;
-    uint64_t serial = 0;
+    char text[32];
 
-    if (file != nullptr) {
-        char line[32];
-
-        if (fgets(line, sizeof line, file) != nullptr) {
-            serial = strtoull(line, nullptr, 10);
-        }
-        (void)fclose(file);
-    }
-    return serial;
+    return path != nullptr && fd_read_file(path, text, sizeof text) > 0
+               ? strtoull(text, nullptr, 10)
+               : 0;
 }
 
 /* `successor` is the path of a disk that is taking the node over, or "". */
@@ -92,19 +87,16 @@ const char *server_serial_find_successor(struct server_disks *disks,
                                          uint32_t node)
 {
     const char *memory = memory_path(disks, node);
-    FILE *file = memory != nullptr ? fopen(memory, "re") : nullptr;
-    char path[PATH_MAX];
-    bool has_path = file != nullptr;
+    char text[32 + PATH_MAX];
+    const char *end =
+        memory != nullptr && fd_read_file(memory, text, sizeof text) > 0
+            ? strchr(text, '\n')
+            : nullptr;
 
-    for (int line = 1; line <= 2 && has_path; line++) {
-        has_path = fgets(path, sizeof path, file) != nullptr;
-    }
-    if (file != nullptr) {
-        (void)fclose(file);
-    }
-    return has_path && load(server_files_path(disks, path, SERVER_SERIAL)) ==
-                           load(memory)
-               ? arena_strdup(&disks->arena, path)
+    return end != nullptr && end[1] != '\0' &&
+                   load(server_files_path(disks, end + 1, SERVER_SERIAL)) ==
+                       load(memory)
+               ? arena_strdup(&disks->arena, end + 1)
                : nullptr;
 }
 

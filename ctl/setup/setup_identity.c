@@ -211,17 +211,13 @@ static int write_secret(const char *path, const char *text, size_t size)
 
 static int copy_secret(const char *from, const char *to)
 {
-    char text[FILE_SIZE_MAX];
-    int fd = open(from, O_RDONLY | O_CLOEXEC);
-    ssize_t n = fd >= 0 ? fd_read_all(fd, text, sizeof text) : -errno;
-    int rc = n < 0                      ? (int)n
-             : (size_t)n == sizeof text ? -EFBIG
-                                        : write_secret(to, text, (size_t)n);
+    char text[FILE_SIZE_MAX + 1];
+    ssize_t n = fd_read_file(from, text, sizeof text);
+    int rc = n < 0                ? (int)n
+             : n == FILE_SIZE_MAX ? -EFBIG
+                                  : write_secret(to, text, (size_t)n);
 
     explicit_bzero(text, sizeof text);
-    if (fd >= 0) {
-        (void)close(fd);
-    }
     return rc;
 }
 

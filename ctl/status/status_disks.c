@@ -4,6 +4,7 @@
 #include <strings.h>
 
 #include "cli/local_server.h"
+#include "common/fd_io.h"
 #include "common/rpc_address.h"
 #include "ctl/host/host_control.h"
 #include "ctl/status/change_check.h"
@@ -11,13 +12,10 @@
 static struct errmsg read_reason(const char *path)
 {
     char text[sizeof(struct errmsg)];
-    FILE *file = path != nullptr ? fopen(path, "re") : nullptr;
-    size_t size = file != nullptr ? fread(text, 1, sizeof text, file) : 0;
+    ssize_t size = path != nullptr ? fd_read_file(path, text, sizeof text) : 0;
 
-    if (file != nullptr) {
-        (void)fclose(file);
-    }
-    return status_disks_path((ProtobufCBinaryData){ size, (uint8_t *)text });
+    return status_disks_path(
+        (ProtobufCBinaryData){ size > 0 ? (size_t)size : 0, (uint8_t *)text });
 }
 
 struct served_disk status_disks_find(const struct cluster_map *map,

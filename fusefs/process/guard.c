@@ -20,6 +20,8 @@
 #include <syslog.h>
 #include <unistd.h>
 
+#include "common/fd_io.h"
+#include "common/thread/process.h"
 #include "fusefs/ops/channel.h"
 #include "fusefs/ops/companion.h"
 #include "fusefs/system/mountpoint.h"
@@ -55,23 +57,12 @@ constexpr unsigned REQUEST_SIZE_MAX = 32u << 20;
  * it. */
 static unsigned connection_of(int device)
 {
-    static const char key[] = "fuse_connection:";
-    unsigned number = 0;
-    char line[64];
-    FILE *file;
+    char path[64];
+    char text[512];
 
-    (void)snprintf(line, sizeof line, "/proc/self/fdinfo/%d", device);
-    file = fopen(line, "re");
-    if (file == nullptr) {
-        return 0;
-    }
-    while (fgets(line, sizeof line, file) != nullptr) {
-        if (strncmp(line, key, strlen(key)) == 0) {
-            number = (unsigned)strtoul(line + strlen(key), nullptr, 10);
-        }
-    }
-    (void)fclose(file);
-    return number;
+    (void)snprintf(path, sizeof path, "/proc/self/fdinfo/%d", device);
+    (void)fd_read_file(path, text, sizeof text);
+    return (unsigned)process_status_number(text, "\nfuse_connection:");
 }
 
 /* Returns a descriptor, or a negative errno. Containers seldom have fusectl

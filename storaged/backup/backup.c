@@ -295,7 +295,7 @@ static int verify(struct backup_run *run, size_t i, Gabion__BackupShard *entry)
     meta_db_close(db);
     file_copy_remove_log(path);
     if (rc == 0) {
-        rc = file_copy_sync(path);
+        rc = fd_sync_path(path);
     }
     if (rc == 0) {
         rc = backup_manifest_checksum(path, &entry->size, &entry->checksum);
@@ -369,7 +369,7 @@ static int make_partial(struct backup_run *run)
 static int publish(struct backup_run *run)
 {
     const char *dir = run->backup->dir;
-    int rc = file_copy_sync(run->meta);
+    int rc = fd_sync_path(run->meta);
 
     if (rc == 0) {
         rc = rename(run->dir, dir) == 0 ? fd_sync_parent(run->dir) : -errno;

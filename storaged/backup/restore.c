@@ -12,6 +12,7 @@
 
 #include "cluster/snapshot/snapshot_rules.h"
 #include "common/clock.h"
+#include "common/fd_io.h"
 #include "common/local_dir.h"
 #include "common/random.h"
 #include "storaged/backup/backup_manifest.h"
@@ -186,14 +187,14 @@ static int remove_old(struct work *work)
 
 static int publish(struct work *work)
 {
-    int rc = file_copy_sync(work->new_meta);
+    int rc = fd_sync_path(work->new_meta);
 
     if (rc == 0) {
         rc = remove_old(work);
     }
     if (rc == 0) {
         rc = rename(work->new_meta, work->meta) == 0
-                 ? file_copy_sync(work->restore->data)
+                 ? fd_sync_path(work->restore->data)
                  : -errno;
     }
     (void)rmdir(work->dir);
@@ -505,7 +506,7 @@ static int copy_shard(struct work *work, uint32_t shard, uint64_t *ret_applied)
         rc = adapt(work, shard, to, ret_applied);
     }
     if (rc == 0) {
-        rc = file_copy_sync(to);
+        rc = fd_sync_path(to);
     }
     rc = fail(work, rc, from != nullptr ? from : work->restore->backup);
     free(from);

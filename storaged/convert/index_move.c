@@ -81,7 +81,7 @@ static int copy_index(const struct paths *paths)
         char path[PATH_MAX + sizeof PAGE_SEAL_SUFFIX];
 
         (void)snprintf(path, sizeof path, "%s%s", paths->apart, suffixes[i]);
-        rc = is_missing(path) ? 0 : file_copy_sync(path);
+        rc = is_missing(path) ? 0 : fd_sync_path(path);
     }
     return rc;
 }
@@ -95,7 +95,7 @@ static int prepare_apart(const struct paths *paths)
         rc = copy_index(paths);
     }
     if (rc == 0) {
-        rc = file_copy_sync(paths->meta);
+        rc = fd_sync_path(paths->meta);
     }
     if (rc == 0 && mkdir(paths->blocks, 0755) != 0 && errno != EEXIST) {
         rc = -errno;

@@ -100,17 +100,6 @@ int file_copy_database(const char *from, const char *to)
     return rc != 0 ? rc : copy_beside(from, to, PAGE_SEAL_SUFFIX);
 }
 
-int file_copy_sync(const char *path)
-{
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
-    int rc = fd >= 0 && fsync(fd) == 0 ? 0 : -errno;
-
-    if (fd >= 0) {
-        (void)close(fd);
-    }
-    return rc;
-}
-
 void file_copy_remove(const char *path)
 {
     (void)unlink(path);

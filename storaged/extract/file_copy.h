@@ -9,9 +9,6 @@
  *         write(2) */
 MUST_CHECK int file_copy_database(const char *from, const char *to);
 
-/* Sync a file or a directory. Errors: those of open(2) and fsync(2) */
-MUST_CHECK int file_copy_sync(const char *path);
-
 /* Remove a database copy and SQLite's auxiliary files for it. */
 void file_copy_remove(const char *path);
 

@@ -14,6 +14,7 @@
 
 #include "common/clock.h"
 #include "common/config/mountpoint_line.h"
+#include "common/fd_io.h"
 #include "common/object/disk_class.h"
 
 constexpr int SECTOR_SIZE = 512;
@@ -46,16 +47,13 @@ static bool read_numbers(const char *dir,
                          double ret_numbers[N_FIELDS])
 {
     char text[PATH_MAX + NAME_MAX];
+    char path[sizeof text];
     char *next = text;
-    FILE *file;
 
-    (void)snprintf(text, sizeof text, "%s/%s", dir, name);
-    file = fopen(text, "re");
-    if (file == nullptr) {
+    (void)snprintf(path, sizeof path, "%s/%s", dir, name);
+    if (fd_read_file(path, text, sizeof text) < 0) {
         return false;
     }
-    text[fread(text, 1, sizeof text - 1, file)] = '\0';
-    (void)fclose(file);
     for (size_t i = 0; i < N_FIELDS; i++) {
         next += strcspn(next, "0123456789");
         ret_numbers[i] = (double)strtoull(next, &next, 10);

@@ -40,17 +40,11 @@ static char *marker_path(const char *dir, uint32_t shard)
 uint64_t recover_get(const char *dir, uint32_t shard)
 {
     char *path = marker_path(dir, shard);
-    FILE *file = path != nullptr ? fopen(path, "re") : nullptr;
-    uint64_t id = 0;
+    char text[17];
+    uint64_t id = path != nullptr && fd_read_file(path, text, sizeof text) == 16
+                      ? strtoull(text, nullptr, 16)
+                      : 0;
 
-    if (file != nullptr) {
-        char text[17] = "";
-
-        if (fread(text, 1, 16, file) == 16) {
-            id = strtoull(text, nullptr, 16);
-        }
-        (void)fclose(file);
-    }
     free(path);
     return id;
 }

@@ -11,6 +11,7 @@
 #include "common/config.h"
 #include "common/config/text_file.h"
 #include "common/crypto/digest.h"
+#include "common/fd_io.h"
 #include "common/text/utf8.h"
 
 constexpr int POLL_MS = 200;
@@ -169,19 +170,11 @@ int stream_file_read_key(const char *path,
                          struct stream_key *ret_key,
                          struct errmsg *msg)
 {
-    FILE *file = fopen(path, "re");
-    int rc = -errno;
+    char bytes[KEY_SIZE_MAX + 2];
+    ssize_t size = fd_read_file(path, bytes, sizeof bytes);
+    int rc = size < 0 ? (int)size : derive_key(bytes, (size_t)size, ret_key);
 
-    if (file != nullptr) {
-        char bytes[KEY_SIZE_MAX + 1];
-        size_t size;
-
-        (void)setvbuf(file, nullptr, _IONBF, 0);
-        size = fread(bytes, 1, sizeof bytes, file);
-        rc = ferror(file) != 0 ? -errno : derive_key(bytes, size, ret_key);
-        explicit_bzero(bytes, sizeof bytes);
-        (void)fclose(file);
-    }
+    explicit_bzero(bytes, sizeof bytes);
     if (rc != 0) {
         errmsg_set(msg, "cannot read the key file %s: %s", path,
                    rc == -EINVAL ? "it must have 32 to 4096 bytes, such as the "
