@@ -2,7 +2,9 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <libgen.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -221,4 +223,27 @@ int local_path_translate(const char *operand,
         memcpy(path, "/", 2);
     }
     return 0;
+}
+
+const char *local_path_canonical(const char *path, struct arena *arena)
+{
+    const char *head = path;
+    const char *tail = "";
+    char real[PATH_MAX];
+
+    while (realpath(head, real) == nullptr) {
+        /* NOLINTBEGIN(concurrency-mt-unsafe): safe in glibc */
+        const char *name = basename(arena_strdup(arena, head));
+        const char *parent = dirname(arena_strdup(arena, head));
+        /* NOLINTEND(concurrency-mt-unsafe) */
+
+        if (strcmp(parent, head) == 0) {
+            return arena_strdup(arena, path);
+        }
+        tail = arena_printf(arena, "/%s%s", name, tail);
+        head = parent;
+    }
+    return real[1] == '\0' && tail[0] != '\0'
+               ? tail
+               : arena_printf(arena, "%s%s", real, tail);
 }

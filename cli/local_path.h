@@ -4,6 +4,7 @@
 #include <limits.h>
 
 #include "common/err.h"
+#include "common/memory/arena.h"
 
 struct local_path {
     char path[PATH_MAX];  /* from the filesystem's root: "/" or "/home/ann" */
@@ -28,3 +29,6 @@ bool local_path_is_waiting(const char *path);
 MUST_CHECK int local_path_translate(const char *operand,
                                     struct local_path *ret_local,
                                     struct errmsg *msg);
+
+/* Like realpath(3), but the last components may be missing or unreadable. */
+const char *local_path_canonical(const char *path, struct arena *arena);

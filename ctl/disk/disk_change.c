@@ -4,11 +4,11 @@
 #include <sys/param.h>
 #include <sys/statvfs.h>
 
+#include "cli/local_path.h"
 #include "common/config.h"
 #include "ctl/disk/disk_units.h"
 #include "ctl/host/host_control.h"
 #include "ctl/host/host_copy.h"
-#include "ctl/host/host_mounts.h"
 #include "ctl/server/disk_steps.h"
 #include "ctl/server/server_files.h"
 #include "ctl/status/change_check.h"
@@ -165,7 +165,7 @@ static void name_old(struct disk_change *change, const char *operand)
         change->old = server_disks_find(disks, request->node);
     } else {
         (void)snprintf(request->old_path, sizeof request->old_path, "%s",
-                       host_mounts_canonical(operand, &disks->arena));
+                       local_path_canonical(operand, &disks->arena));
         change->old = server_disks_at(disks, request->old_path);
     }
 }
@@ -187,7 +187,7 @@ static int make(struct disk_change *change,
 
     if (path != nullptr) {
         (void)snprintf(request->new_path, sizeof request->new_path, "%s",
-                       host_mounts_canonical(path, &disks->arena));
+                       local_path_canonical(path, &disks->arena));
     }
     if (is_resumed) {
         change->new = server_disks_at(disks, request->new_path);

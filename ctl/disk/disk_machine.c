@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "cli/local_cluster.h"
-#include "ctl/host/host_mounts.h"
+#include "cli/local_path.h"
 #include "ctl/server/server_files.h"
 #include "ctl/status/change_check.h"
 
@@ -50,7 +50,7 @@ static int list_units(struct disk_machine *machine, struct errmsg *msg)
     }
     for (size_t i = 0; i < nodes->n && rc == 0; i++) {
         list_disk(disks, nodes->confs[i].id,
-                  host_mounts_canonical(nodes->confs[i].data, &disks->arena));
+                  local_path_canonical(nodes->confs[i].data, &disks->arena));
     }
     return rc;
 }

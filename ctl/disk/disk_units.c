@@ -4,10 +4,10 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "cli/local_path.h"
 #include "cluster/identity/renewal.h"
 #include "common/clock.h"
 #include "ctl/host/host_copy.h"
-#include "ctl/host/host_mounts.h"
 #include "ctl/host/host_service.h"
 #include "ctl/server/disk_steps.h"
 #include "ctl/server/server_address.h"
@@ -260,7 +260,7 @@ int disk_units_prepare(struct disk_machine *machine,
     const struct host_disks *list = machine->setup.disks;
     struct server_disks *disks = &machine->disks;
     const struct server_disk *new =
-        list->n > 0 ? server_disks_at(disks, host_mounts_canonical(
+        list->n > 0 ? server_disks_at(disks, local_path_canonical(
                                                  list->data[0], &disks->arena))
                     : nullptr;
 

@@ -5,6 +5,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "cli/local_path.h"
 #include "ctl/host/host_mounts.h"
 
 /* Only the machine's initial network namespace has this setting. */
@@ -37,7 +38,7 @@ int host_container_check(const char *const *dirs,
     }
     /* A volume may be on the same device as the root, but is another mount. */
     for (size_t i = 0; i < n; i++) {
-        const char *dir = host_mounts_canonical(dirs[i], &arena);
+        const char *dir = local_path_canonical(dirs[i], &arena);
 
         if (strcmp(host_mounts_find(dir, &arena).point, "/") == 0) {
             inside = dirs[i];

@@ -1,37 +1,12 @@
 #include "ctl/host/host_mounts.h"
 
-#include <libgen.h>
-#include <limits.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
+#include "cli/local_path.h"
 #include "common/config/mountpoint_line.h"
-
-const char *host_mounts_canonical(const char *path, struct arena *arena)
-{
-    const char *head = path;
-    const char *tail = "";
-    char real[PATH_MAX];
-
-    while (realpath(head, real) == nullptr) {
-        /* NOLINTBEGIN(concurrency-mt-unsafe): safe in glibc */
-        const char *name = basename(arena_strdup(arena, head));
-        const char *parent = dirname(arena_strdup(arena, head));
-        /* NOLINTEND(concurrency-mt-unsafe) */
-
-        if (strcmp(parent, head) == 0) {
-            return arena_strdup(arena, path);
-        }
-        tail = arena_printf(arena, "/%s%s", name, tail);
-        head = parent;
-    }
-    return real[1] == '\0' && tail[0] != '\0'
-               ? tail
-               : arena_printf(arena, "%s%s", real, tail);
-}
 
 struct host_mount host_mounts_find(const char *path, struct arena *arena)
 {
@@ -59,7 +34,7 @@ static const char *find_disk(const char *path, struct arena *arena)
     if (access(arena_printf(arena, "%s/partition", device), F_OK) == 0) {
         device = arena_printf(arena, "%s/..", device);
     }
-    return host_mounts_canonical(device, arena);
+    return local_path_canonical(device, arena);
 }
 
 bool host_mounts_share_disk(const char *a, const char *b)

@@ -8,9 +8,6 @@ struct host_mount {
     bool is_whole; /* it shows a filesystem's root, unlike most bind mounts */
 };
 
-/* Like realpath(3), but the last components may be missing or unreadable. */
-const char *host_mounts_canonical(const char *path, struct arena *arena);
-
 /* The mount that has the canonical `path`, or would have it. This does not
  * access the path. */
 struct host_mount host_mounts_find(const char *path, struct arena *arena);

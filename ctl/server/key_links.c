@@ -10,10 +10,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "cli/local_path.h"
 #include "cli/node_files.h"
 #include "common/fd_io.h"
 #include "common/local_dir.h"
-#include "ctl/host/host_mounts.h"
 #include "ctl/server/server_files.h"
 
 constexpr unsigned N_NAMES = VAULT_CONFIRMED + 2u;
@@ -320,7 +320,7 @@ int key_links_resolve(struct key_store *store,
                       const struct server_disk *disk,
                       struct errmsg *msg)
 {
-    const char *dir = host_mounts_canonical(store->dir, &store->arena);
+    const char *dir = local_path_canonical(store->dir, &store->arena);
     int rc = 0;
 
     for (size_t i = 0; i < N_NAMES && rc == 0; i++) {
@@ -328,7 +328,7 @@ int key_links_resolve(struct key_store *store,
         const char *path = key_store_path(store, disk->config, name);
         const char *source = key_store_path(store, dir, name);
 
-        if (strcmp(host_mounts_canonical(path, &store->arena), source) == 0) {
+        if (strcmp(local_path_canonical(path, &store->arena), source) == 0) {
             rc = replace_link(path, i != VAULT_CONFIRMED ? source : nullptr,
                               msg);
         }

@@ -6,9 +6,9 @@
 #include <sys/param.h>
 #include <unistd.h>
 
+#include "cli/local_path.h"
 #include "common/clock.h"
 #include "ctl/host/host_copy.h"
-#include "ctl/host/host_mounts.h"
 #include "ctl/server/disk_steps.h"
 #include "ctl/server/server_address.h"
 #include "ctl/server/server_departure.h"
@@ -492,7 +492,7 @@ int server_changes_apply_options(struct server_nodes *nodes, struct errmsg *msg)
             continue;
         }
         (void)snprintf(request.new_path, sizeof request.new_path, "%s",
-                       host_mounts_canonical(dir->path, &nodes->disks.arena));
+                       local_path_canonical(dir->path, &nodes->disks.arena));
         if (server_files_read_node(dir->path, &node, nullptr) == 0 &&
             node != 0) {
             (void)fprintf(stderr,

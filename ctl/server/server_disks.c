@@ -9,9 +9,9 @@
 #include <unistd.h>
 
 #include "cli/fstab.h"
+#include "cli/local_path.h"
 #include "cli/node_files.h"
 #include "ctl/host/host_container.h"
-#include "ctl/host/host_mounts.h"
 #include "ctl/server/key_store.h"
 #include "ctl/server/server_address.h"
 #include "ctl/server/server_copies.h"
@@ -361,7 +361,7 @@ static int resolve(struct server_disks *disks,
     if (path == nullptr) {
         return 0;
     }
-    *ret_path = host_mounts_canonical(path, &disks->arena);
+    *ret_path = local_path_canonical(path, &disks->arena);
     rc = fstab_check_mounted(path, msg);
     return rc == 0 ? host_disks_check_plain(*ret_path, msg) : rc;
 }
@@ -384,7 +384,7 @@ static int list_dirs(struct server_disks *disks,
     }
     for (size_t i = 0; i < options->n_dirs && rc == 0; i++) {
         const char *path =
-            host_mounts_canonical(options->dirs[i].path, &disks->arena);
+            local_path_canonical(options->dirs[i].path, &disks->arena);
         struct server_disk *disk;
 
         rc = server_disks_get(disks, path, &disk, msg);

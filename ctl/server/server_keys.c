@@ -11,6 +11,7 @@
 #include <sys/statfs.h>
 #include <unistd.h>
 
+#include "cli/local_path.h"
 #include "cli/node_files.h"
 #include "common/crypto/key_file.h"
 #include "ctl/host/host_container.h"
@@ -461,7 +462,7 @@ static int check_lasting(struct survey *survey, struct errmsg *msg)
     bool lasts = true;
 
     for (size_t i = 0; i < VAULT_CONFIRMED; i++) {
-        const char *path = host_mounts_canonical(
+        const char *path = local_path_canonical(
             key_store_path(store, store->dir, key_store_names[i]),
             &store->arena);
         const char *const places[] = { path, survey->list[0]->path };

@@ -8,6 +8,7 @@
 #include <sys/inotify.h>
 #include <unistd.h>
 
+#include "cli/local_path.h"
 #include "cli/node_files.h"
 #include "ctl/host/host_copy.h"
 #include "ctl/host/host_mounts.h"
@@ -182,8 +183,8 @@ static int copy_files(struct server_disks *disks,
 
         if (disks->config == nullptr) {
             rc = node_files_copy(from, to, msg);
-        } else if (strcmp(host_mounts_canonical(from, &disks->arena),
-                          host_mounts_canonical(to, &disks->arena)) != 0) {
+        } else if (strcmp(local_path_canonical(from, &disks->arena),
+                          local_path_canonical(to, &disks->arena)) != 0) {
             rc = server_files_put_link(from, to, msg);
         }
     }

@@ -11,7 +11,6 @@
 #include "cluster/calls/cluster_client.h"
 #include "common/clock.h"
 #include "ctl/host/host_disks.h"
-#include "ctl/host/host_mounts.h"
 #include "ctl/host/host_service.h"
 #include "ctl/setup/setup_identity.h"
 #include "ctl/setup/setup_planned.h"
@@ -64,7 +63,7 @@ static int check_mountpoint(struct setup *setup, struct errmsg *msg)
         errmsg_set(msg, "%s is on a mount that is not connected yet", given);
         return -EEXIST;
     }
-    where = setup->entry.where = host_mounts_canonical(given, &setup->arena);
+    where = setup->entry.where = local_path_canonical(given, &setup->arena);
     if (where[0] != '/' || strstr(where, "//") != nullptr ||
         strstr(arena_printf(&setup->arena, "%s/", where), "/../") != nullptr ||
         strstr(arena_printf(&setup->arena, "%s/", where), "/./") != nullptr) {

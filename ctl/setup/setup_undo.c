@@ -15,7 +15,6 @@
 #include "common/text/path.h"
 #include "common/text/unit_name.h"
 #include "common/tls/identity.h"
-#include "ctl/host/host_mounts.h"
 #include "ctl/setup/setup_units.h"
 #include "ctl/util/program.h"
 
@@ -50,7 +49,7 @@ static int find_entry(struct undo *undo, const char *given)
     const char *where = given;
 
     if (!local_path_is_waiting(parent)) {
-        parent = host_mounts_canonical(parent, arena);
+        parent = local_path_canonical(parent, arena);
         where =
             arena_printf(arena, "%s/%s", parent[1] != '\0' ? parent : "", name);
     }
@@ -63,7 +62,7 @@ static int find_entry(struct undo *undo, const char *given)
             }
         }
         if (!local_path_is_waiting(given)) {
-            where = host_mounts_canonical(given, arena);
+            where = local_path_canonical(given, arena);
         }
     }
     errmsg_set(undo->msg,
