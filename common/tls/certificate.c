@@ -39,21 +39,9 @@ static void print_serial(const ASN1_INTEGER *number, char *text)
     }
 }
 
-/* The caller frees the result, which is NULL after an error. */
-static X509 *read_first(const char *pem)
-{
-    BIO *text = BIO_new_mem_buf(pem, -1);
-    X509 *parsed = text != nullptr ? PEM_read_bio_X509(text, nullptr,
-                                                       pem_no_password, nullptr)
-                                   : nullptr;
-
-    (void)BIO_free(text);
-    return parsed;
-}
-
 static int parse(const char *pem, struct certificate *ret_certificate)
 {
-    X509 *parsed = read_first(pem);
+    X509 *parsed = pem_first_certificate(pem);
     struct tm end = { 0 };
     int rc = -EINVAL;
 
@@ -120,7 +108,7 @@ int certificate_read(const char *pem, struct certificate *ret_certificate)
 
 uint64_t certificate_authority_id(const char *pem)
 {
-    X509 *parsed = read_first(pem);
+    X509 *parsed = pem_first_certificate(pem);
     const ASN1_OCTET_STRING *hash =
         parsed != nullptr ? X509_get0_authority_key_id(parsed) : nullptr;
     uint64_t id = 0;

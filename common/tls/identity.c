@@ -68,14 +68,10 @@ static int find_role(const X509 *certificate, struct role *ret_role)
 
 int identity_certificate_role(const char *certificate, struct role *ret_role)
 {
-    BIO *text = BIO_new_mem_buf(certificate, -1);
-    X509 *parsed = text != nullptr
-                       ? PEM_read_bio_X509(text, nullptr, nullptr, nullptr)
-                       : nullptr;
+    X509 *parsed = pem_first_certificate(certificate);
     int rc = parsed != nullptr ? find_role(parsed, ret_role) : -EINVAL;
 
     X509_free(parsed);
-    BIO_free(text);
     ERR_clear_error();
     return rc;
 }

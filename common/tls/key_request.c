@@ -72,18 +72,13 @@ const char *key_request_text(const struct key_request *request)
 /* Whether the first certificate of `pem` is for the key. */
 static int check_certificate(const struct key_request *request, const char *pem)
 {
-    BIO *text = BIO_new_mem_buf(pem, -1);
-    X509 *certificate =
-        text != nullptr
-            ? PEM_read_bio_X509(text, nullptr, pem_no_password, nullptr)
-            : nullptr;
+    X509 *certificate = pem_first_certificate(pem);
     int rc = certificate != nullptr &&
                      X509_check_private_key(certificate, request->key) == 1
                  ? 0
                  : -EPROTO;
 
     X509_free(certificate);
-    (void)BIO_free(text);
     ERR_clear_error();
     return rc;
 }

@@ -22,6 +22,17 @@ int pem_no_password(char *, /* NOLINT: its type is OpenSSL's */
     return -1;
 }
 
+X509 *pem_first_certificate(const char *text)
+{
+    BIO *file = BIO_new_mem_buf(text, -1);
+    X509 *first = file != nullptr ? PEM_read_bio_X509(file, nullptr,
+                                                      pem_no_password, nullptr)
+                                  : nullptr;
+
+    (void)BIO_free(file);
+    return first;
+}
+
 static int read_certificates(BIO *file, struct pem_file *pem)
 {
     X509 *certificate;
@@ -73,22 +84,6 @@ static int read_pem(BIO *file,
     return 0;
 }
 
-static int read_parts(BIO *file,
-                      const char *path,
-                      struct pem_file *ret_file,
-                      struct errmsg *msg)
-{
-    struct pem_file pem = { nullptr };
-    int rc = read_pem(file, path, &pem, msg);
-
-    if (rc != 0) {
-        pem_file_close(&pem);
-        return rc;
-    }
-    *ret_file = pem;
-    return 0;
-}
-
 int pem_file_read(const char *path,
                   struct pem_file *ret_file,
                   struct errmsg *msg)
@@ -117,10 +112,16 @@ int pem_file_parse(const char *text,
                    struct errmsg *msg)
 {
     BIO *file = BIO_new_mem_buf(text, -1);
-    int rc = file != nullptr ? read_parts(file, name, ret_file, msg) : -ENOMEM;
+    struct pem_file pem = { nullptr };
+    int rc = file != nullptr ? read_pem(file, name, &pem, msg) : -ENOMEM;
 
     (void)BIO_free(file);
-    return rc;
+    if (rc != 0) {
+        pem_file_close(&pem);
+        return rc;
+    }
+    *ret_file = pem;
+    return 0;
 }
 
 void pem_file_close(struct pem_file *file)

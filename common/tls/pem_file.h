@@ -33,6 +33,9 @@ MUST_CHECK int pem_file_parse(const char *text,
 
 void pem_file_close(struct pem_file *file);
 
+/* The first certificate of a text, which the caller frees, or NULL. */
+X509 *pem_first_certificate(const char *text);
+
 /* A pem_password_cb for every OpenSSL call that reads PEM. Without it, OpenSSL
  * would prompt for passwords on the terminal. */
 int pem_no_password(char *buffer, int size, int is_writing, void *data);
