@@ -3,10 +3,10 @@
  * the nodes have seen. */
 #include <inttypes.h>
 #include <string.h>
-#include <time.h>
 
 #include "cluster/conditions/finders.h"
 #include "common/clock.h"
+#include "common/text/time_text.h"
 
 /* Replacing the authority's certificate affects every machine, so its warning
  * comes earlier. */
@@ -31,15 +31,9 @@ static void warn(const struct check *check,
                  const char *what,
                  int64_t ends_s)
 {
-    time_t end = (time_t)ends_s;
-    char date[32] = "?";
-    struct tm tm;
-
-    if (gmtime_r(&end, &tm) != nullptr) {
-        (void)strftime(date, sizeof date, "%F", &tm);
-    }
     findings_add(check->findings, id, "%s: its %s %s on %s%s", holder, what,
-                 end > clock_real_s() ? "expires" : "expired", date,
+                 ends_s > clock_real_s() ? "expires" : "expired",
+                 time_text("%F", ends_s).text,
                  id == CONDITION_RENEWAL_FAILING ? "; renewal fails" : "");
 }
 

@@ -8,6 +8,7 @@
 
 #include "cluster/map/id_list.h"
 #include "cluster/validate/validate.h"
+#include "common/text/time_text.h"
 
 constexpr int64_t HOUR_MS = 3600000;
 constexpr int64_t DAY_MS = 24 * HOUR_MS;
@@ -143,12 +144,10 @@ struct snapshot_text snapshot_time_text(int64_t time_ms)
 
 struct snapshot_text snapshot_time_name(const char *prefix, int64_t time_ms)
 {
-    struct tm date = to_date(time_ms);
     struct snapshot_text out;
-    char text[32] = "";
 
-    (void)strftime(text, sizeof text, "%F-%H%M%S", &date);
-    (void)snprintf(out.text, sizeof out.text, "%s-%s", prefix, text);
+    (void)snprintf(out.text, sizeof out.text, "%s-%s", prefix,
+                   time_text("%F-%H%M%S", time_ms / 1000).text);
     return out;
 }
 

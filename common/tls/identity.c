@@ -13,6 +13,7 @@
 #include <time.h>
 
 #include "common/clock.h"
+#include "common/text/time_text.h"
 #include "common/tls/certificate.h"
 #include "common/tls/pem_file.h"
 
@@ -136,28 +137,23 @@ static int describe_error(int error,
                           bool is_own,
                           struct errmsg *msg)
 {
-    time_t end = (time_t)to_seconds(X509_get0_notAfter(culprit));
+    int64_t end_s = to_seconds(X509_get0_notAfter(culprit));
     struct role role;
-    struct tm tm;
-    char date[32];
 
     if (error == X509_V_ERR_CERT_HAS_EXPIRED) {
-        (void)strftime(date, sizeof date, "%F %R UTC", gmtime_r(&end, &tm));
         errmsg_set(msg, "%s: the certificate%s has expired (valid until %s)",
-                   path, is_own ? "" : " authority", date);
+                   path, is_own ? "" : " authority",
+                   time_text("%F %R UTC", end_s).text);
         if (is_own && find_role(culprit, &role) == 0) {
             add_remedy(&role, msg);
         }
         return -EKEYEXPIRED;
     }
     if (error == X509_V_ERR_CERT_NOT_YET_VALID) {
-        time_t now = clock_real_s();
-
-        (void)strftime(date, sizeof date, "%F", gmtime_r(&now, &tm));
         errmsg_set(msg,
                    "%s: the certificate is not valid yet: check this machine's "
                    "clock, which shows %s",
-                   path, date);
+                   path, time_text("%F", clock_real_s()).text);
         return -ERR_NOT_YET_VALID;
     }
     errmsg_set(msg,

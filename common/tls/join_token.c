@@ -13,10 +13,10 @@
 #include <inttypes.h>
 #include <openssl/crypto.h>
 #include <string.h>
-#include <time.h>
 
 #include "common/checksum.h"
 #include "common/encoding.h"
+#include "common/text/time_text.h"
 #include "common/tls/authority.h"
 
 constexpr unsigned VERSION = 1;
@@ -159,16 +159,12 @@ static int check_time(const struct join_token *token,
                       struct errmsg *msg)
 {
     int64_t end_ms = token->made_ms + (int64_t)token->valid_s * 1000;
-    time_t end_s = (time_t)(end_ms / 1000);
-    struct tm tm;
-    char date[32];
 
     if (now_ms >= end_ms) {
-        (void)strftime(date, sizeof date, "%F %R UTC", gmtime_r(&end_s, &tm));
         errmsg_set(msg,
                    "the join token has expired (valid until %s): create a new "
                    "one with 'gabion node token %" PRIu32 "'",
-                   date, token->node);
+                   time_text("%F %R UTC", end_ms / 1000).text, token->node);
         return -EKEYEXPIRED;
     }
     if (token->made_ms > now_ms + CLOCK_SKEW_MS) {

@@ -6,7 +6,6 @@
 #include <errno.h>
 #include <string.h>
 #include <sys/param.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "cli/admin/cluster_time.h"
@@ -18,6 +17,7 @@
 #include "cli/output/json.h"
 #include "cluster/map/cluster_admins.h"
 #include "common/clock.h"
+#include "common/text/time_text.h"
 #include "common/thread/backoff.h"
 #include "common/tls/identity.h"
 #include "ctl/cluster/create.h"
@@ -146,17 +146,12 @@ static void print_table(const struct view *view, FILE *file)
                   "serial");
     for (size_t i = 0; i < map->n_admins; i++) {
         const struct cluster_admin *admin = &map->admins[i];
-        time_t end = (time_t)admin->certificate.ends_s;
-        char date[32] = "-";
-        struct tm tm;
+        const struct time_text end = time_text("%F", admin->certificate.ends_s);
 
-        if (!is_name(admin) && gmtime_r(&end, &tm) != nullptr) {
-            (void)strftime(date, sizeof date, "%F", &tm);
-        }
         (void)fprintf(file, "admin/%-*s  %-*s  %-10s  %s%s\n", name_width,
                       admin->name, serial_width,
                       is_name(admin) ? "any other" : admin->certificate.serial,
-                      date, state_of(admin),
+                      is_name(admin) ? "-" : end.text, state_of(admin),
                       admin == find_own(view) ? " (yours)" : "");
     }
 }

@@ -6,18 +6,14 @@
 #include <string.h>
 #include <sys/param.h>
 #include <sys/stat.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "cli/output/json.h"
 #include "cli/output/type_text.h"
 #include "cluster/meta/ino.h"
 #include "common/control_char.h"
+#include "common/text/time_text.h"
 #include "common/text/utf8.h"
-
-struct time_text {
-    char text[48];
-};
 
 const char *watch_output_kind_name(enum feed_kind kind)
 {
@@ -34,11 +30,8 @@ const char *watch_output_kind_name(enum feed_kind kind)
 static struct time_text format_time(int64_t ns)
 {
     int64_t ms = MAX(ns, 0) / 1000000;
-    time_t seconds = (time_t)(ms / 1000);
-    struct time_text out;
-    struct tm utc;
-    size_t n =
-        strftime(out.text, sizeof out.text, "%FT%T", gmtime_r(&seconds, &utc));
+    struct time_text out = time_text("%FT%T", ms / 1000);
+    size_t n = strlen(out.text);
 
     (void)snprintf(out.text + n, sizeof out.text - n, ".%03dZ",
                    (int)(ms % 1000));

@@ -6,6 +6,8 @@
 #include <sys/stat.h>
 #include <time.h>
 
+#include "cluster/snapshot/snapshot_rules.h"
+
 #include "client/api/snapshot_find.h"
 
 constexpr uint64_t CACHE_SIZE = UINT64_C(128) << 20;
@@ -89,19 +91,14 @@ int command_take_snapshot(const struct command_run *run,
     rc = -EEXIST;
     for (time_t when = now; rc == -EEXIST && when < now + NAMES_TRIED_MAX;
          when++) {
-        char name[NAME_LENGTH_MAX + 1];
-        size_t length = (size_t)snprintf(name, sizeof name, "%s", prefix);
-        struct tm parts = { 0 };
+        struct snapshot_text name = snapshot_time_name(prefix, when * 1000);
 
-        (void)gmtime_r(&when, &parts);
-        (void)strftime(name + length, sizeof name - length, "-%Y-%m-%d-%H%M%S",
-                       &parts);
         rc = snapshot_client_change(
             &run->cluster,
             &CHANGE_SNAPSHOT_REQUEST(
                     .action = GABION__SNAPSHOT_ACTION__SNAPSHOT_CREATE,
-                    .name = name, .is_undo = true, .directory = directory->ino,
-                    .path = directory->path),
+                    .name = name.text, .is_undo = true,
+                    .directory = directory->ino, .path = directory->path),
             ret_snapshot, run->msg);
     }
     return rc;

@@ -12,6 +12,7 @@
 #include "common/clock.h"
 #include "common/crypto/digest.h"
 #include "common/encoding.h"
+#include "common/text/time_text.h"
 #include "common/thread/backoff.h"
 #include "common/tls/ca_bundle.h"
 
@@ -65,7 +66,7 @@ struct exchange {
     struct curl_slist *headers; /* owned: "name:value", sorted */
     char signed_headers[160];   /* their names */
     int rc;                     /* of building it, or of storing the reply */
-    char date[sizeof "20270131T235900Z"];
+    struct time_text date;
     char body_hash[HASH_TEXT_SIZE];
     char failure[CURL_ERROR_SIZE];
     char code[64]; /* of an error reply */
@@ -137,8 +138,8 @@ static int sign_text(const struct exchange *exchange,
     if (asprintf(&secret, "AWS4%s", values[S3_SETTING_SECRET_KEY]) < 0) {
         return -ENOMEM;
     }
-    rc = digest_hmac(DIGEST_SHA256, secret, strlen(secret), exchange->date,
-                     strcspn(exchange->date, "T"), key);
+    rc = digest_hmac(DIGEST_SHA256, secret, strlen(secret), exchange->date.text,
+                     strcspn(exchange->date.text, "T"), key);
     explicit_bzero(secret, strlen(secret));
     free(secret);
     for (size_t i = 0; rc == 0 && i < sizeof steps / sizeof *steps; i++) {
@@ -157,8 +158,8 @@ static int sign(struct exchange *exchange, char *ret_signature)
 
     if (hash_request(exchange, hash) != 0 ||
         asprintf(&text, "AWS4-HMAC-SHA256\n%s\n%.8s/%s/s3/aws4_request\n%s",
-                 exchange->date, exchange->date, exchange->target->region,
-                 hash) < 0) {
+                 exchange->date.text, exchange->date.text,
+                 exchange->target->region, hash) < 0) {
         return -ENOMEM;
     }
     rc = sign_text(exchange, text, ret_signature);
@@ -191,13 +192,10 @@ static void add_headers(struct exchange *exchange)
 {
     char *const *values = exchange->client->access.values;
     const struct s3_call *call = exchange->call;
-    time_t now = clock_real_s() + exchange->client->skew_s;
     char text[HASH_TEXT_SIZE] = "";
-    struct tm parts = { 0 };
 
-    (void)gmtime_r(&now, &parts);
-    (void)strftime(exchange->date, sizeof exchange->date, "%Y%m%dT%H%M%SZ",
-                   &parts);
+    exchange->date =
+        time_text("%Y%m%dT%H%M%SZ", clock_real_s() + exchange->client->skew_s);
     exchange->rc = hash_text(call->body, call->body_size, exchange->body_hash);
     if (exchange->rc == 0 && call->body != nullptr) {
         uint8_t md5[DIGEST_MD5_SIZE] = { 0 }; /* object lock requires it */
@@ -218,7 +216,7 @@ static void add_headers(struct exchange *exchange)
                    call->range->offset + call->range->size - 1);
     }
     add_header(exchange, "x-amz-content-sha256:%s", exchange->body_hash);
-    add_header(exchange, "x-amz-date:%s", exchange->date);
+    add_header(exchange, "x-amz-date:%s", exchange->date.text);
     if (values[S3_SETTING_TOKEN] != nullptr) {
         add_header(exchange, "x-amz-security-token:%s",
                    values[S3_SETTING_TOKEN]);
@@ -230,8 +228,8 @@ static void add_headers(struct exchange *exchange)
         exchange,
         "Authorization: AWS4-HMAC-SHA256 "
         "Credential=%s/%.8s/%s/s3/aws4_request, SignedHeaders=%s, Signature=%s",
-        values[S3_SETTING_ACCESS_KEY], exchange->date, exchange->target->region,
-        exchange->signed_headers, text);
+        values[S3_SETTING_ACCESS_KEY], exchange->date.text,
+        exchange->target->region, exchange->signed_headers, text);
 }
 
 /* ---------------------------------------------------------------- requests */
