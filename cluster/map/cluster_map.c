@@ -670,6 +670,20 @@ const struct cluster_client_entry *cluster_map_client(
     return SEARCH(map->clients, map->n_clients, by_client_id, .id = id);
 }
 
+const struct cluster_client_entry *cluster_map_find_client(
+    const struct cluster_map *map,
+    const char *name,
+    bool is_removed)
+{
+    for (size_t i = 0; i < map->n_clients; i++) {
+        if (map->clients[i].is_removed == is_removed &&
+            strcmp(map->clients[i].name, name) == 0) {
+            return &map->clients[i];
+        }
+    }
+    return nullptr;
+}
+
 bool cluster_map_is_within(const struct cluster_map *map,
                            uint32_t realm,
                            uint32_t top)

@@ -254,6 +254,12 @@ const struct cluster_client_entry *cluster_map_client(
     const struct cluster_map *map,
     uint64_t id);
 
+/* The present or the first removed client with this name, or NULL. Borrowed. */
+const struct cluster_client_entry *cluster_map_find_client(
+    const struct cluster_map *map,
+    const char *name,
+    bool is_removed);
+
 /* Whether the session belongs to a mount that has been evicted. */
 bool cluster_map_is_evicted(const struct cluster_map *map, uint64_t session);
 

@@ -21,12 +21,9 @@ int client_find(const struct cluster_map *map,
                 const struct cluster_client_entry **ret_client,
                 struct errmsg *msg)
 {
-    for (size_t i = 0; i < map->n_clients; i++) {
-        if (!map->clients[i].is_removed &&
-            strcmp(map->clients[i].name, name) == 0) {
-            *ret_client = &map->clients[i];
-            return 0;
-        }
+    *ret_client = cluster_map_find_client(map, name, false);
+    if (*ret_client != nullptr) {
+        return 0;
     }
     errmsg_set(msg, "client '%s' does not exist: see gabion client list", name);
     return -ENOENT;

@@ -11,6 +11,7 @@
 #include "cluster/map/cluster_revoked.h"
 #include "cluster/map/cluster_s3.h"
 #include "cluster/meta/ino.h"
+#include "cluster/meta/root_only.h"
 #include "common/clock.h"
 #include "common/crypto/sealed_master.h"
 #include "common/text/path.h"
@@ -93,17 +94,6 @@ static void refresh_map(struct users *users)
 typedef bool match_cb(const struct cluster_client_entry *client,
                       const void *wanted);
 
-/* Apply the client's --squash to a uid or gid. */
-static uint32_t squash(const struct cluster_client_entry *client, uint32_t id)
-{
-    Gabion__Squash mode = client->confines.squash;
-
-    return mode == GABION__SQUASH__SQUASH_ALL ||
-                   (mode == GABION__SQUASH__SQUASH_ROOT && id == 0)
-               ? USER_NOBODY
-               : id;
-}
-
 static void add_aliases(struct arena *arena,
                         const struct cluster_map *map,
                         struct user *user)
@@ -132,8 +122,8 @@ static struct user *new_user(struct arena *arena,
     memcpy(user->name, client->name, sizeof user->name);
     user->has_predecessor =
         cluster_revoked_has_name(map->removed_copies, client->name);
-    user->uid = squash(client, client->s3.uid);
-    user->gid = squash(client, client->s3.gid);
+    user->uid = root_only_squash(client->confines.squash, client->s3.uid);
+    user->gid = root_only_squash(client->confines.squash, client->s3.gid);
     user->path = client->confines.number != 0
                      ? arena_strdup(arena, client->confines.path)
                      : "";
@@ -185,7 +175,8 @@ static bool has_name(const struct cluster_client_entry *client,
 
 static bool has_uid(const struct cluster_client_entry *client, const void *uid)
 {
-    return squash(client, client->s3.uid) == *(const uint32_t *)uid;
+    return root_only_squash(client->confines.squash, client->s3.uid) ==
+           *(const uint32_t *)uid;
 }
 
 static bool has_key(const struct cluster_client_entry *client, const void *id)

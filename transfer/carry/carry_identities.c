@@ -160,19 +160,6 @@ struct copying {
     struct errmsg *msg; /* borrowed */
 };
 
-static const struct cluster_client_entry *find_local(
-    const struct cluster_map *map,
-    const char *name)
-{
-    for (size_t i = 0; i < map->n_clients; i++) {
-        if (!map->clients[i].is_removed &&
-            strcmp(map->clients[i].name, name) == 0) {
-            return &map->clients[i];
-        }
-    }
-    return nullptr;
-}
-
 static bool is_copy(const struct copying *copying,
                     const struct cluster_client_entry *local)
 {
@@ -297,7 +284,7 @@ static int add_client(const struct copying *copying,
 static int copy_user(struct copying *copying, const Gabion__Client *user)
 {
     const struct cluster_client_entry *local =
-        find_local(copying->call->map, user->name);
+        cluster_map_find_client(copying->call->map, user->name, false);
     const Gabion__S3Identity *present =
         s3_identity_copy(&copying->arena, local);
     struct cluster_client_entry entry;

@@ -31,20 +31,6 @@ static void add(const struct mirror_comparison *sites,
 
 /* ------------------------------------------------------------------ access */
 
-static const struct cluster_client_entry *find_client(
-    const struct cluster_map *map,
-    const char *name,
-    bool is_removed)
-{
-    for (size_t i = 0; i < map->n_clients; i++) {
-        if (map->clients[i].is_removed == is_removed &&
-            strcmp(map->clients[i].name, name) == 0) {
-            return &map->clients[i];
-        }
-    }
-    return nullptr;
-}
-
 /* Get the present path of the directory to which a client is confined, or after
  * an error the recorded one. Errors: those of tree_path_of() */
 static int find_top(const struct site *site,
@@ -173,7 +159,7 @@ static void compare_client(const struct mirror_comparison *sites,
                            const char *top)
 {
     const struct cluster_client_entry *own =
-        find_client(sites->target->map, client->name, false);
+        cluster_map_find_client(sites->target->map, client->name, false);
     const char *source = sites->source->path;
     const char *kind = kind_of(client);
     bool is_inside = top[1] != '\0' && path_is_within(top, source);
@@ -213,11 +199,12 @@ static void check_own_client(const struct mirror_comparison *sites,
 {
     const struct site *source = sites->source;
     const struct cluster_client_entry *client =
-        find_client(source->map, own->name, false);
+        cluster_map_find_client(source->map, own->name, false);
     char top[PATH_MAX];
 
     if (client == nullptr) {
-        bool is_removed = find_client(source->map, own->name, true) != nullptr;
+        bool is_removed =
+            cluster_map_find_client(source->map, own->name, true) != nullptr;
 
         add(sites, is_removed ? MIRROR_MISSING : MIRROR_DIFFERENT, kind_of(own),
             "%s can use %s at this site, but %s at the source", own->name,
