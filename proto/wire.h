@@ -112,3 +112,29 @@ static inline void *wire_add(void *field,
     }
     return message;
 }
+
+/* Append a deep copy of `*message` to a repeated field of any origin, such as
+ * one that was unpacked. Errors: -ENOMEM. A wrong type does not compile. */
+#define WIRE_APPEND(parent, field, message)       \
+    ((void)sizeof(*(parent)->field == (message)), \
+     wire_append(&(parent)->field, &(parent)->n_##field, &(message)->base))
+
+static inline int wire_append(void *field,
+                              size_t *n,
+                              const ProtobufCMessage *message)
+{
+    void **messages;
+
+    memcpy(&messages, field, sizeof messages);
+    messages = reallocarray(messages, *n + 1, sizeof *messages);
+    if (messages == nullptr) {
+        return -ENOMEM;
+    }
+    memcpy(field, &messages, sizeof messages);
+    messages[*n] = wire_clone(message);
+    if (messages[*n] == nullptr) {
+        return -ENOMEM;
+    }
+    ++*n;
+    return 0;
+}

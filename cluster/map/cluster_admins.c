@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "proto/wire.h"
+
 struct key {
     const char *name;   /* borrowed */
     const char *serial; /* borrowed */
@@ -66,48 +68,21 @@ Gabion__AdminIdentity cluster_admins_message(struct cluster_admin *admin)
     return entry;
 }
 
-/* NULL when out of memory. */
-static Gabion__AdminIdentity *copy_entry(const Gabion__AdminIdentity *entry)
-{
-    Gabion__AdminIdentity *copy = malloc(sizeof *copy);
-
-    if (copy == nullptr) {
-        return nullptr;
-    }
-    gabion__admin_identity__init(copy);
-    copy->name = strdup(entry->name);
-    copy->serial = strdup(entry->serial);
-    copy->ends_s = entry->ends_s;
-    copy->revoked = entry->revoked;
-    if (copy->name == nullptr || copy->serial == nullptr) {
-        gabion__admin_identity__free_unpacked(copy, nullptr);
-        return nullptr;
-    }
-    return copy;
-}
-
 int cluster_admins_insert(Gabion__ClusterMap *message,
                           const Gabion__AdminIdentity *entry)
 {
     size_t i = message->n_admin;
-    Gabion__AdminIdentity **list =
-        reallocarray(message->admin, i + 1, sizeof(void *));
-    Gabion__AdminIdentity *copy;
+    int rc = WIRE_APPEND(message, admin, entry);
+    Gabion__AdminIdentity **list = message->admin;
 
-    if (list == nullptr) {
-        return -ENOMEM;
-    }
-    message->admin = list;
-    copy = copy_entry(entry);
-    if (copy == nullptr) {
-        return -ENOMEM;
-    }
-    for (; i > 0 && cluster_admins_compare(list[i - 1], copy) > 0; i--) {
+    for (; rc == 0 && i > 0 && cluster_admins_compare(list[i - 1], entry) > 0;
+         i--) {
+        Gabion__AdminIdentity *copy = list[i];
+
         list[i] = list[i - 1];
+        list[i - 1] = copy;
     }
-    list[i] = copy;
-    message->n_admin++;
-    return 0;
+    return rc;
 }
 
 int cluster_admins_validate(const Gabion__ClusterMap *message,

@@ -7,6 +7,7 @@
 
 #include "cluster/map/cluster_revoked.h"
 #include "cluster/map/id_list.h"
+#include "proto/wire.h"
 
 const char *cluster_aliases_find(const struct cluster_map *map, uint64_t id)
 {
@@ -16,23 +17,6 @@ const char *cluster_aliases_find(const struct cluster_map *map, uint64_t id)
         }
     }
     return nullptr;
-}
-
-static int append(Gabion__ClusterMap *message, uint64_t id, const char *name)
-{
-    Gabion__UserAlias **all =
-        reallocarray(message->alias, message->n_alias + 1, sizeof(void *));
-    Gabion__UserAlias *alias = all != nullptr ? malloc(sizeof *alias) : nullptr;
-
-    message->alias = all != nullptr ? all : message->alias;
-    if (alias == nullptr) {
-        return -ENOMEM;
-    }
-    gabion__user_alias__init(alias);
-    alias->id = id;
-    alias->name = strdup(name);
-    all[message->n_alias++] = alias;
-    return alias->name != nullptr ? 0 : -ENOMEM;
 }
 
 static void remove_at(Gabion__ClusterMap *message, size_t index)
@@ -73,7 +57,7 @@ int cluster_aliases_change(Gabion__ClusterMap *message,
         return 0;
     }
     return message->n_alias < CLUSTER_ALIASES_MAX
-               ? append(message, alias->id, alias->name)
+               ? WIRE_APPEND(message, alias, alias)
                : -EUSERS;
 }
 
@@ -109,7 +93,12 @@ int cluster_aliases_encode(const struct cluster_map *map,
     int rc = 0;
 
     for (size_t i = 0; rc == 0 && i < map->n_aliases; i++) {
-        rc = append(message, map->aliases[i].id, map->aliases[i].name);
+        Gabion__UserAlias alias;
+
+        gabion__user_alias__init(&alias);
+        alias.id = map->aliases[i].id;
+        alias.name = map->aliases[i].name;
+        rc = WIRE_APPEND(message, alias, &alias);
     }
     return rc;
 }

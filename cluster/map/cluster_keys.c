@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "cluster/map/cluster_reuse.h"
+#include "proto/wire.h"
 
 static size_t count(const Gabion__ClusterMap *message)
 {
@@ -38,22 +39,13 @@ const Gabion__DataKey *cluster_keys_newest(const Gabion__ClusterMap *message)
 int cluster_keys_append(Gabion__ClusterMap *message,
                         const struct cluster_key *key)
 {
-    bool is_extended = key_version_is_extended(key->number);
-    Gabion__DataKey ***list =
-        is_extended ? &message->extended_key : &message->key;
-    size_t *n = is_extended ? &message->n_extended_key : &message->n_key;
-    Gabion__DataKey **all = reallocarray(*list, *n + 1, sizeof(void *));
-    Gabion__DataKey *added = all != nullptr ? malloc(sizeof *added) : nullptr;
+    Gabion__DataKey added = GABION__DATA_KEY__INIT;
 
-    *list = all != nullptr ? all : *list;
-    if (added == nullptr) {
-        return -ENOMEM;
-    }
-    gabion__data_key__init(added);
-    added->number = key->number;
-    added->check = key->check;
-    all[(*n)++] = added;
-    return 0;
+    added.number = key->number;
+    added.check = key->check;
+    return key_version_is_extended(key->number)
+               ? WIRE_APPEND(message, extended_key, &added)
+               : WIRE_APPEND(message, key, &added);
 }
 
 void cluster_keys_select(const struct cluster_map *map, struct key_ring *ring)

@@ -94,25 +94,16 @@ static Gabion__RemovedCopies *get_lists(Gabion__ClusterMap *message)
 static int append(void *field, size_t *n, const ProtobufCMessage *entry)
 {
     ProtobufCMessage **list;
+    int rc;
 
     assert(*n <= CLUSTER_REVOKED_MAX);
-    memcpy(&list, field, sizeof list);
-    list = reallocarray(list, *n + 1, sizeof(void *));
-    if (list == nullptr) {
-        return -ENOMEM;
-    }
-    memcpy(field, &list, sizeof list);
-    list[*n] = wire_clone(entry);
-    if (list[*n] == nullptr) {
-        return -ENOMEM;
-    }
-    if (*n < CLUSTER_REVOKED_MAX) {
-        ++*n;
-    } else {
+    rc = wire_append(field, n, entry);
+    if (*n > CLUSTER_REVOKED_MAX) {
+        memcpy(&list, field, sizeof list);
         protobuf_c_message_free_unpacked(list[0], nullptr);
-        memmove(list, list + 1, *n * sizeof(void *));
+        memmove(list, list + 1, --*n * sizeof(void *));
     }
-    return 0;
+    return rc;
 }
 
 /* An entry with its pair replaces one without. Errors: -EALREADY; -ENOMEM */

@@ -244,27 +244,19 @@ static void forget_name(Gabion__RemovedCopies *all, const char *name)
 
 static int remember(Gabion__RemovedCopies *all, const Gabion__Client *client)
 {
-    Gabion__RemovedCopy **copies =
-        reallocarray(all->copy, all->n_copy + 1, sizeof(void *));
     Gabion__RemovedCopy copy;
+    int rc;
 
-    if (copies == nullptr) {
-        return -ENOMEM;
-    }
-    all->copy = copies;
     gabion__removed_copy__init(&copy);
     copy.name = client->name;
     copy.source = client->s3->identity->source;
     copy.source_version = client->s3->identity->source_version;
     copy.source_id = client->s3->identity->source_id;
-    copies[all->n_copy] = wire_clone(&copy.base);
-    if (copies[all->n_copy] == nullptr) {
-        return -ENOMEM;
-    }
-    if (++all->n_copy > CLUSTER_S3_REMOVED_MAX) {
+    rc = WIRE_APPEND(all, copy, &copy);
+    if (all->n_copy > CLUSTER_S3_REMOVED_MAX) {
         forget_at(all, 0);
     }
-    return 0;
+    return rc;
 }
 
 int cluster_s3_track_copy(Gabion__ClusterMap *message,

@@ -6,6 +6,7 @@
 
 #include "cluster/map/failure_domain.h"
 #include "common/feature.h"
+#include "proto/wire.h"
 #include "storaged/join/replica_id.h"
 #include "storaged/state/state_file.h"
 
@@ -17,21 +18,15 @@ static int add_founders(Gabion__Formation *choice,
                         const struct initial_member *founders,
                         size_t n)
 {
-    choice->founder = calloc(n, sizeof(void *));
-    if (choice->founder == nullptr) {
-        return -ENOMEM;
-    }
     for (size_t i = 0; i < n; i++) {
-        Gabion__Founder *founder = malloc(sizeof *founder);
+        Gabion__Founder *founder = WIRE_ADD(choice, founder, founder);
 
         if (founder == nullptr) {
             return -ENOMEM;
         }
-        gabion__founder__init(founder);
         founder->node = founders[i].node;
         founder->incarnation = founders[i].incarnation;
         founder->started_ns = founders[i].started_ns;
-        choice->founder[choice->n_founder++] = founder;
     }
     return 0;
 }

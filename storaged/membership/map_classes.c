@@ -324,21 +324,13 @@ int map_classes_check(const Gabion__ClusterMap *map,
 static Gabion__ClassTable *add_table(Gabion__ClusterMap *map,
                                      uint32_t disk_class)
 {
-    Gabion__ClassTable **tables =
-        reallocarray(map->class_table, DISK_CLASSES, sizeof(void *));
-    Gabion__ClassTable *table;
+    Gabion__ClassTable table = GABION__CLASS_TABLE__INIT;
 
-    if (tables == nullptr) {
-        return nullptr;
-    }
-    map->class_table = tables;
-    table = wire_new(&gabion__class_table__descriptor);
-    if (table != nullptr) {
-        assert(map->n_class_table < DISK_CLASSES);
-        table->disk_class = disk_class;
-        tables[map->n_class_table++] = table;
-    }
-    return table;
+    assert(map->n_class_table < DISK_CLASSES);
+    table.disk_class = disk_class;
+    return WIRE_APPEND(map, class_table, &table) == 0
+               ? map->class_table[map->n_class_table - 1]
+               : nullptr;
 }
 
 /* The order in which cluster_classes_encode() lists them. */

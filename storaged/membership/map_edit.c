@@ -9,6 +9,8 @@
 #include "common/object/placement.h"
 #include "common/random.h"
 #include "common/rpc_address.h"
+#include "proto/route.h"
+#include "proto/wire.h"
 
 Gabion__Node *map_edit_find_node(const Gabion__ClusterMap *map, uint32_t id)
 {
@@ -267,8 +269,7 @@ int map_edit_add_node(Gabion__ClusterMap *map,
                       uint32_t *ret_node)
 {
     uint32_t id = map->last_node + 1;
-    Gabion__Node *node;
-    Gabion__Node **nodes;
+    Gabion__Node node;
 
     for (size_t i = 0; i < map->n_node; i++) {
         const Gabion__Node *other = map->node[i];
@@ -285,25 +286,14 @@ int map_edit_add_node(Gabion__ClusterMap *map,
     if (map->n_node >= PLACEMENT_NODES_MAX || id > UINT16_MAX) {
         return -ENOSPC;
     }
-    nodes = reallocarray(map->node, map->n_node + 1, sizeof(Gabion__Node *));
-    if (nodes == nullptr) {
+    gabion__node__init(&node);
+    node.id = id;
+    node.zone = zone;
+    node.weight = weight;
+    node.address = stub_text(address);
+    if (WIRE_APPEND(map, node, &node) != 0) {
         return -ENOMEM;
     }
-    map->node = nodes;
-    node = malloc(sizeof *node);
-    if (node == nullptr) {
-        return -ENOMEM;
-    }
-    gabion__node__init(node);
-    node->id = id;
-    node->zone = zone;
-    node->weight = weight;
-    node->address = strdup(address);
-    if (node->address == nullptr) {
-        free(node);
-        return -ENOMEM;
-    }
-    map->node[map->n_node++] = node;
     map->version++;
     *ret_node = id;
     return 0;
