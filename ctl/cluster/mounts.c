@@ -7,6 +7,7 @@
 #include "cli/admin/mount_list.h"
 #include "cli/command_list.h"
 #include "cli/help_options.h"
+#include "cluster/map/id_list.h"
 #include "common/clock.h"
 #include "common/config.h"
 #include "common/thread/backoff.h"
@@ -62,16 +63,6 @@ static bool names_mount(const char *word, const Gabion__MountInfo *mount)
                : *word != '\0' && strcasecmp(word, mount->host) == 0;
 }
 
-static bool is_victim(const struct victims *victims, uint64_t session)
-{
-    for (size_t i = 0; i < victims->n; i++) {
-        if (victims->sessions[i] == session) {
-            return true;
-        }
-    }
-    return false;
-}
-
 static int add_victims(const Gabion__ListMountsReply *list,
                        const char *word,
                        struct victims *victims,
@@ -86,7 +77,7 @@ static int add_victims(const Gabion__ListMountsReply *list,
             continue;
         }
         is_found = true;
-        if (is_victim(victims, mount->session)) {
+        if (id_list_has64(victims->sessions, victims->n, mount->session)) {
             continue;
         }
         if (victims->n == CLUSTER_EVICTED_MAX) {
@@ -118,7 +109,8 @@ static bool have_ended(const struct tree_call *call,
         return false;
     }
     for (size_t i = 0; i < list->n_mount; i++) {
-        is_listed = is_listed || is_victim(victims, list->mount[i]->session);
+        is_listed = is_listed || id_list_has64(victims->sessions, victims->n,
+                                               list->mount[i]->session);
     }
     gabion__list_mounts_reply__free_unpacked(list, nullptr);
     return !is_listed;

@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 
 #include "cli/node_files.h"
+#include "common/text/match.h"
 #include "ctl/server/server_files.h"
 #include "ctl/server/server_programs.h"
 #include "ctl/server/server_state.h"
@@ -16,11 +17,6 @@
 #define MARKER    "taking-over"
 #define WITNESSED "witnessed"
 constexpr size_t LINE_SIZE = sizeof "0123456789abcdef 0123456789abcdef\n" - 1;
-
-static bool starts_with(const char *text, const char *prefix)
-{
-    return strncmp(text, prefix, strlen(prefix)) == 0;
-}
 
 /* A missing file is an empty history. `advice` follows a report of damage.
  * Errors: -EBADMSG; those of fopen(3) */
@@ -40,7 +36,7 @@ static int load(struct server_disks *disks,
         return errno == ENOENT ? 0 : server_files_describe(-errno, path, msg);
     }
     while (is_valid && fgets(line, sizeof line, file) != nullptr) {
-        is_valid = strlen(line) == LINE_SIZE && starts_with(line, id);
+        is_valid = strlen(line) == LINE_SIZE && text_starts_with(line, id);
         *ret_history = arena_printf(&disks->arena, "%s%s", *ret_history, line);
     }
     is_valid = is_valid && ferror(file) == 0 && **ret_history != '\0';
@@ -81,7 +77,7 @@ static void advance(struct server_disks *disks, const char *history)
     const char *path = server_state_path(disks, SERVER_HISTORY);
     struct errmsg why = { "" };
 
-    assert(starts_with(history, disks->history)); /* P2 */
+    assert(text_starts_with(history, disks->history)); /* P2 */
     if (path != nullptr && node_files_put(path, history, &why) != 0) {
         (void)fprintf(stderr, "warning: %s\n", why.text);
     }
@@ -185,7 +181,7 @@ static int put_history(struct server_disks *disks,
     int rc = node_files_put(
         server_files_path(disks, disk->path, SERVER_HISTORY), history, msg);
 
-    assert(starts_with(history, disk->history)); /* P2 */
+    assert(text_starts_with(history, disk->history)); /* P2 */
     if (rc == 0) {
         disk->history = history;
     }

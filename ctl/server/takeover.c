@@ -3,10 +3,7 @@
 #include <assert.h>
 #include <string.h>
 
-static bool starts_with(const char *text, const char *prefix)
-{
-    return strncmp(text, prefix, strlen(prefix)) == 0;
-}
+#include "common/text/match.h"
 
 static bool has_done(const struct takeover_disk *disk,
                      enum takeover_action action)
@@ -32,11 +29,11 @@ size_t takeover_find_newest(const struct takeover_view *view, size_t *ret_index)
         if (disk->presence != TAKEOVER_ARRIVING) {
             /* An earlier admission has made its history the newest one. */
             assert(disk->presence == TAKEOVER_ABSENT ||
-                   starts_with(view->newest, disk->history));
-        } else if (starts_with(disk->history, newest)) {
+                   text_starts_with(view->newest, disk->history));
+        } else if (text_starts_with(disk->history, newest)) {
             newest = disk->history;
             *ret_index = i;
-        } else if (!starts_with(newest, disk->history)) {
+        } else if (!text_starts_with(newest, disk->history)) {
             return i;
         }
     }
@@ -69,7 +66,7 @@ static bool has_source(const struct takeover_view *view)
 static enum takeover_action catch_up(const struct takeover_view *view,
                                      const struct takeover_disk *disk)
 {
-    assert(starts_with(view->newest, disk->history)); /* P2 */
+    assert(text_starts_with(view->newest, disk->history)); /* P2 */
     if (disk->presence != TAKEOVER_ARRIVING) {
         return TAKEOVER_RELEASE;
     }

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "common/hash_table.h"
+#include "common/text/match.h"
 #include "common/thread/process.h"
 
 #define SIGNAL_BIT(number) (UINT64_C(1) << ((number)-1))
@@ -66,11 +67,6 @@ struct status {
     uint32_t uids[ID_KINDS], gids[ID_KINDS]; /* valid if `has_memory` */
 };
 
-static bool has_key(const char *line, const char *key)
-{
-    return strncmp(line, key, strlen(key)) == 0;
-}
-
 static void parse_ids(const char *text, uint32_t ret_ids[ID_KINDS])
 {
     for (int i = 0; i < ID_KINDS; i++) {
@@ -86,18 +82,20 @@ static void parse_line(const char *line, struct status *status)
 {
     const char *value = line + strcspn(line, "\t");
 
-    if (has_key(line, "SigPnd:") || has_key(line, "ShdPnd:")) {
+    if (text_starts_with(line, "SigPnd:") ||
+        text_starts_with(line, "ShdPnd:")) {
         status->pending |= strtoull(value, nullptr, 16);
-    } else if (has_key(line, "SigBlk:") || has_key(line, "SigIgn:") ||
-               has_key(line, "SigCgt:")) {
+    } else if (text_starts_with(line, "SigBlk:") ||
+               text_starts_with(line, "SigIgn:") ||
+               text_starts_with(line, "SigCgt:")) {
         status->handled |= strtoull(value, nullptr, 16);
-    } else if (has_key(line, "VmSize:")) {
+    } else if (text_starts_with(line, "VmSize:")) {
         status->has_memory = true;
-    } else if (has_key(line, "CapPrm:")) {
+    } else if (text_starts_with(line, "CapPrm:")) {
         status->has_capabilities = strtoull(value, nullptr, 16) != 0;
-    } else if (has_key(line, "Uid:")) {
+    } else if (text_starts_with(line, "Uid:")) {
         parse_ids(value, status->uids);
-    } else if (has_key(line, "Gid:")) {
+    } else if (text_starts_with(line, "Gid:")) {
         parse_ids(value, status->gids);
     }
 }
@@ -240,7 +238,7 @@ static bool read_call(uint32_t tid, struct call *ret_call)
         ssize_t n = pread(fileno(file), text, sizeof ret_call->text - 1, 0);
 
         text[n > 0 ? n : 0] = '\0';
-        if (!has_key(text, "running")) {
+        if (!text_starts_with(text, "running")) {
             break;
         }
         (void)nanosleep(&(struct timespec){ .tv_nsec = SLEEP_POLL_NS },

@@ -14,6 +14,7 @@
 #include "common/clock.h"
 #include "common/config/mountpoint_line.h"
 #include "common/local_dir.h"
+#include "common/text/match.h"
 #include "common/thread/process.h"
 
 #include "client/ledger/handover_marks.h"
@@ -32,11 +33,6 @@ struct search {
     size_t n_namespaces;
 };
 
-static bool has_prefix(const char *text, const char *prefix)
-{
-    return strncmp(text, prefix, strlen(prefix)) == 0;
-}
-
 /* The length of an absolute path before the slash of a further name. */
 static int stem_of(const char *path)
 {
@@ -49,11 +45,12 @@ static void check_child(struct search *search,
 {
     char point[2 * PATH_MAX + 1];
 
-    if (has_prefix(child->path, own->path)) {
+    if (text_starts_with(child->path, own->path)) {
         (void)snprintf(point, sizeof point, "%.*s%s/", stem_of(own->root),
                        own->root, child->path + stem_of(own->path));
         search->has_any = true;
-        search->found->is_found |= has_prefix(point + 1, search->directory);
+        search->found->is_found |=
+            text_starts_with(point + 1, search->directory);
     }
 }
 
@@ -63,8 +60,9 @@ static void check_view(const struct search *search,
 {
     struct inner_mounts *found = search->found;
     int stem = stem_of(own->root);
-    bool shows = stem == 0 || (has_prefix(search->directory, own->root + 1) &&
-                               search->directory[stem - 1] == '/');
+    bool shows =
+        stem == 0 || (text_starts_with(search->directory, own->root + 1) &&
+                      search->directory[stem - 1] == '/');
 
     if (shows && found->process == 0 &&
         snprintf(found->path, sizeof found->path, "%.*s/%s", stem_of(own->path),

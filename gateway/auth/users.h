@@ -15,9 +15,6 @@
 
 struct client;
 
-/* The uid and gid of a user that has none of its own, or is squashed. */
-constexpr unsigned USER_NOBODY = 65534;
-
 /* The policies of a request besides the bucket's. */
 enum user_policy {
     USER_POLICY,         /* replaces the rights of an owner */

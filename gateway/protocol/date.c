@@ -6,19 +6,14 @@
 #include <string.h>
 #include <time.h>
 
+#include "common/text/time_text.h"
 #include "common/timespec.h"
-
-constexpr int DATE_SIZE = 32;
 
 char *date_format_http(struct arena *arena, int64_t time_ns)
 {
-    time_t seconds = timespec_of_ns(time_ns).tv_sec;
-    struct tm utc = { 0 };
-    char *text = arena_alloc(arena, DATE_SIZE);
-
-    (void)gmtime_r(&seconds, &utc);
-    (void)strftime(text, DATE_SIZE, "%a, %d %b %Y %H:%M:%S GMT", &utc);
-    return text;
+    return arena_strdup(arena, time_text("%a, %d %b %Y %H:%M:%S GMT",
+                                         timespec_of_ns(time_ns).tv_sec)
+                                   .text);
 }
 
 char *date_format_iso(struct arena *arena, int64_t time_ns)
@@ -105,13 +100,9 @@ bool date_parse_iso(const char *text, int64_t *ret_time_s)
 
 char *date_format_iso_ms(struct arena *arena, int64_t time_ms)
 {
-    time_t seconds = time_ms / MS_PER_S;
-    char text[DATE_SIZE] = "";
-    struct tm utc = { 0 };
-
-    (void)gmtime_r(&seconds, &utc);
-    (void)strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%S", &utc);
-    return arena_printf(arena, "%s.%03dZ", text, (int)(time_ms % MS_PER_S));
+    return arena_printf(arena, "%s.%03dZ",
+                        time_text("%Y-%m-%dT%H:%M:%S", time_ms / MS_PER_S).text,
+                        (int)(time_ms % MS_PER_S));
 }
 
 bool date_parse_iso_ms(const char *text, int64_t *ret_time_ms)

@@ -1,9 +1,8 @@
 #include "gateway/protocol/encoding.h"
 
-#include <ctype.h>
-#include <stdckdint.h>
 #include <string.h>
 
+#include "common/config.h"
 #include "common/encoding.h"
 
 static char *encode(struct arena *arena, const char *text, bool keeps_slashes)
@@ -48,14 +47,5 @@ char *url_decode_query(struct arena *arena, const char *text, size_t size)
 
 bool decimal_parse(const char *text, uint64_t max, uint64_t *ret_number)
 {
-    uint64_t number = 0;
-
-    do {
-        if (!isdigit((unsigned char)*text) || ckd_mul(&number, number, 10u) ||
-            ckd_add(&number, number, (unsigned)(*text - '0')) || number > max) {
-            return false;
-        }
-    } while (*++text != '\0');
-    *ret_number = number;
-    return true;
+    return config_parse_uint(text, 0, max, ret_number) == 0;
 }

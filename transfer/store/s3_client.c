@@ -12,6 +12,7 @@
 #include "common/clock.h"
 #include "common/crypto/digest.h"
 #include "common/encoding.h"
+#include "common/text/match.h"
 #include "common/text/time_text.h"
 #include "common/thread/backoff.h"
 #include "common/tls/ca_bundle.h"
@@ -362,11 +363,6 @@ static bool adopt_server_time(struct s3_client *client)
     return then > 0;
 }
 
-static bool has_scheme(const char *url, const char *scheme)
-{
-    return strncmp(url, scheme, strlen(scheme)) == 0;
-}
-
 /* The request keeps its query, and is signed again for the new target. */
 static int redirect(struct exchange *exchange, struct errmsg *msg)
 {
@@ -383,9 +379,9 @@ static int redirect(struct exchange *exchange, struct errmsg *msg)
     if (location == nullptr || strlen(location) >= sizeof path) {
         return -EREMOTEIO;
     }
-    if (!has_scheme(location, "https://") &&
-        !(has_scheme(location, "http://") &&
-          has_scheme(target->url, "http://"))) {
+    if (!text_starts_with(location, "https://") &&
+        !(text_starts_with(location, "http://") &&
+          text_starts_with(target->url, "http://"))) {
         errmsg_set(msg, "%s redirects to %s, which does not use HTTPS",
                    exchange->host, location);
         return -EREMOTEIO;
@@ -592,8 +588,8 @@ static int locate_bucket(struct s3_client *client,
     for (size_t n = strlen(endpoint); n > 0 && endpoint[n - 1] == '/'; n--) {
         endpoint[n - 1] = '\0';
     }
-    if ((!has_scheme(endpoint, "https://") &&
-         !has_scheme(endpoint, "http://")) ||
+    if ((!text_starts_with(endpoint, "https://") &&
+         !text_starts_with(endpoint, "http://")) ||
         strpbrk(endpoint, "@?# ") != nullptr ||
         strstr(endpoint, "///") != nullptr) {
         errmsg_set(msg, "invalid S3 endpoint: write https://HOST[:PORT] or "
