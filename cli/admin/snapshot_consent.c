@@ -5,6 +5,7 @@
 #include "cli/admin/volume.h"
 #include "cli/consent.h"
 #include "cluster/meta/grace.h"
+#include "cluster/snapshot/snapshot_rules.h"
 #include "cluster/snapshot/snapshot_series.h"
 
 /* The snapshots that a change of a schedule costs. */
@@ -68,18 +69,6 @@ static int confirm_loss(const struct tree_call *call,
                snapshot_time_text(loss.newest_ms).text);
     return consent_ask(warning.text, tree_call_option(call, "yes") != nullptr,
                        msg);
-}
-
-const Gabion__SnapshotSchedule *snapshot_find_schedule(
-    const Gabion__ListSnapshotsReply *list,
-    uint64_t directory)
-{
-    for (size_t i = 0; i < list->n_schedule; i++) {
-        if (list->schedule[i]->directory == directory) {
-            return list->schedule[i];
-        }
-    }
-    return nullptr;
 }
 
 static void warn_of_limit(const Gabion__ListSnapshotsReply *list,

@@ -20,9 +20,3 @@ MUST_CHECK int snapshot_confirm_scope(const struct tree_call *call,
                                       uint64_t directory,
                                       bool is_locked,
                                       struct errmsg *msg);
-
-/* The directory's row in a list of schedules, which may be a mirror's, or NULL.
- */
-const Gabion__SnapshotSchedule *snapshot_find_schedule(
-    const Gabion__ListSnapshotsReply *list,
-    uint64_t directory);

@@ -249,6 +249,18 @@ bool snapshot_schedule_shortens(const Gabion__SnapshotSchedule *old,
     return snapshot_schedule_next(schedule, 0) < snapshot_schedule_next(old, 0);
 }
 
+Gabion__SnapshotSchedule *snapshot_find_schedule(
+    const Gabion__ListSnapshotsReply *list,
+    uint64_t directory)
+{
+    for (size_t i = 0; i < list->n_schedule; i++) {
+        if (list->schedule[i]->directory == directory) {
+            return list->schedule[i];
+        }
+    }
+    return nullptr;
+}
+
 int snapshot_schedule_check(const Gabion__SnapshotSchedule *schedule,
                             struct errmsg *msg)
 {

@@ -72,6 +72,12 @@ struct snapshot_text snapshot_time_text(int64_t time_ms);
 /* Such as "auto-2027-01-31-235900". */
 struct snapshot_text snapshot_time_name(const char *prefix, int64_t time_ms);
 
+/* The directory's row in a list of schedules, which may be a mirror's, or NULL.
+ */
+Gabion__SnapshotSchedule *snapshot_find_schedule(
+    const Gabion__ListSnapshotsReply *list,
+    uint64_t directory);
+
 /* Errors: -EINVAL, described in `msg` */
 MUST_CHECK int snapshot_schedule_check(const Gabion__SnapshotSchedule *schedule,
                                        struct errmsg *msg);

@@ -92,12 +92,10 @@ int backup_snapshot_check(const struct backup_record *record,
 
 static bool is_mirror(const struct backup_record *record, uint64_t directory)
 {
-    for (size_t i = 0; i < record->schedules->n_schedule; i++) {
-        if (record->schedules->schedule[i]->directory == directory) {
-            return record->schedules->schedule[i]->mirror != nullptr;
-        }
-    }
-    return false;
+    const Gabion__SnapshotSchedule *found =
+        snapshot_find_schedule(record->schedules, directory);
+
+    return found != nullptr && found->mirror != nullptr;
 }
 
 /* After a failback, the recovery point is at first a snapshot of the mirror's

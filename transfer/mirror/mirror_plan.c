@@ -196,11 +196,7 @@ Gabion__SnapshotSchedule *mirror_plan_find(
     const Gabion__ListSnapshotsReply *list,
     uint64_t root)
 {
-    for (size_t i = 0; i < list->n_schedule; i++) {
-        if (list->schedule[i]->directory == root &&
-            list->schedule[i]->mirror != nullptr) {
-            return list->schedule[i];
-        }
-    }
-    return nullptr;
+    Gabion__SnapshotSchedule *found = snapshot_find_schedule(list, root);
+
+    return found != nullptr && found->mirror != nullptr ? found : nullptr;
 }

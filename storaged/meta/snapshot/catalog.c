@@ -127,17 +127,6 @@ Gabion__Snapshot *catalog_find(const struct catalog *catalog, uint64_t id)
     return nullptr;
 }
 
-Gabion__SnapshotSchedule *catalog_find_schedule(const struct catalog *catalog,
-                                                uint64_t directory)
-{
-    for (size_t i = 0; i < catalog->list->n_schedule; i++) {
-        if (catalog->list->schedule[i]->directory == directory) {
-            return catalog->list->schedule[i];
-        }
-    }
-    return nullptr;
-}
-
 void catalog_add_stats(struct meta_reader *reader,
                        Gabion__ShardStatsReply *stats)
 {

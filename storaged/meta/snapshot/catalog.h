@@ -19,10 +19,8 @@ MUST_CHECK int catalog_load(struct catalog *catalog);
 
 void catalog_close(struct catalog *catalog);
 
-/* These are borrowed until they or the copy are replaced, or NULL. */
+/* Borrowed until it or the copy is replaced, or NULL. */
 Gabion__Snapshot *catalog_find(const struct catalog *catalog, uint64_t id);
-Gabion__SnapshotSchedule *catalog_find_schedule(const struct catalog *catalog,
-                                                uint64_t directory);
 
 /* Change the catalog and the copy, unless they differ. Other snapshots and
  * schedules keep their addresses. A full disk refuses no change.

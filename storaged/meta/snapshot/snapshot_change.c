@@ -7,6 +7,7 @@
 
 #include "cluster/snapshot/backup_job.h"
 #include "cluster/snapshot/snapshot_client.h"
+#include "cluster/snapshot/snapshot_rules.h"
 #include "cluster/snapshot/snapshot_series.h"
 #include "common/clock.h"
 #include "common/log.h"
@@ -30,7 +31,7 @@ static const Gabion__SnapshotSchedule *find_mirror(
     uint64_t directory)
 {
     const Gabion__SnapshotSchedule *schedule =
-        catalog_find_schedule(catalog, directory);
+        snapshot_find_schedule(catalog->list, directory);
 
     return schedule != nullptr && schedule->mirror != nullptr ? schedule
                                                               : nullptr;
@@ -235,7 +236,7 @@ static int set_schedule(struct snapshotter *snapshotter,
 {
     struct catalog *catalog = &snapshotter->catalog;
     const Gabion__SnapshotSchedule *old =
-        catalog_find_schedule(catalog, schedule.directory);
+        snapshot_find_schedule(catalog->list, schedule.directory);
     char none[] = "";
 
     if (check_directory(schedule.directory, schedule.path, msg) != 0 ||
@@ -279,7 +280,7 @@ static int set_successor(struct catalog *catalog,
                          struct errmsg *msg)
 {
     bool has_own =
-        catalog_find_schedule(catalog, request->successor) != nullptr;
+        snapshot_find_schedule(catalog->list, request->successor) != nullptr;
     const Gabion__SnapshotSchedule *old;
     int rc = request->successor != request->directory
                  ? check_directory(request->successor, request->path, msg)
@@ -297,8 +298,8 @@ static int set_successor(struct catalog *catalog,
             rc = catalog_put(catalog, &snapshot);
         }
     }
-    old =
-        rc == 0 ? catalog_find_schedule(catalog, request->directory) : nullptr;
+    old = rc == 0 ? snapshot_find_schedule(catalog->list, request->directory)
+                  : nullptr;
     if (old == nullptr || old->mirror != nullptr) {
         return rc;
     }

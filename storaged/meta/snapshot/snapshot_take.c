@@ -8,6 +8,7 @@
 #include "cluster/map/cluster_reuse.h"
 #include "cluster/snapshot/cluster_pause.h"
 #include "cluster/snapshot/snapshot_client.h"
+#include "cluster/snapshot/snapshot_rules.h"
 #include "cluster/snapshot/snapshot_series.h"
 #include "common/clock.h"
 #include "common/log.h"
@@ -32,8 +33,8 @@ static int check_catalog(const struct taking *taking, struct errmsg *msg)
 {
     const Gabion__ListSnapshotsReply *list = taking->snapshotter->catalog.list;
     const Gabion__Snapshot *snapshot = &taking->snapshot;
-    const Gabion__SnapshotSchedule *schedule = catalog_find_schedule(
-        &taking->snapshotter->catalog, snapshot->directory);
+    const Gabion__SnapshotSchedule *schedule = snapshot_find_schedule(
+        taking->snapshotter->catalog.list, snapshot->directory);
     enum snapshot_rank rank =
         taking->is_undo ? SNAPSHOT_UNDOING : SNAPSHOT_MANUAL;
     int rc = 0;
