@@ -226,23 +226,6 @@ static int explain_line(struct undo *undo)
     return -EPERM;
 }
 
-/* `unit` is a name or a file, and may be NULL. */
-static int systemctl(struct undo *undo, const char *verb, const char *unit)
-{
-    const char *slash = unit != nullptr ? strrchr(unit, '/') : nullptr;
-    const char *const argv[] = {
-        "systemctl", "--quiet", verb, "--", slash != nullptr ? slash + 1 : unit,
-        nullptr
-    };
-    int rc = program_run(argv, -1, undo->msg);
-
-    if (rc == -EIO) {
-        errmsg_set(undo->msg, "'systemctl %s%s%s' has failed", verb,
-                   unit != nullptr ? " " : "", unit != nullptr ? argv[4] : "");
-    }
-    return rc;
-}
-
 /* systemd would first stop the services that need the mount, and would detach
  * an automount even if it is busy. umount(8) changes nothing if it fails. */
 static int unmount(struct undo *undo)
@@ -260,9 +243,10 @@ static int unmount(struct undo *undo)
         return -EBUSY;
     }
     if (rc == 0 && undo->automount != nullptr) {
-        rc = systemctl(undo, "stop", undo->automount);
+        rc = program_systemctl("stop", undo->automount, undo->msg);
     }
-    return rc != 0 ? rc : systemctl(undo, "stop", undo->entry->file);
+    return rc != 0 ? rc
+                   : program_systemctl("stop", undo->entry->file, undo->msg);
 }
 
 /* A journal_visitor. Only a mount with the same identity can save a journal. */
@@ -306,9 +290,10 @@ static int stop_barrier(struct undo *undo)
 
     return unit_name_of_path(undo->entry->where, "service", name) != 0
                ? 0
-               : systemctl(
-                     undo, "stop",
-                     arena_printf(&undo->arena, "gabion-barrier*@%s", name));
+               : program_systemctl(
+                     "stop",
+                     arena_printf(&undo->arena, "gabion-barrier*@%s", name),
+                     undo->msg);
 }
 
 /* The mount unit goes last, because a repeated command starts from it. */
@@ -325,10 +310,11 @@ static int remove_units(struct undo *undo, FILE *file)
     }
     rc = rc != 0 ? rc : check_journals(undo);
     rc = rc != 0 ? rc : stop_barrier(undo);
-    rc = rc != 0
-             ? rc
-             : systemctl(undo, "disable",
-                         undo->automount != nullptr ? undo->automount : unit);
+    rc = rc != 0 ? rc
+                 : program_systemctl(
+                       "disable",
+                       undo->automount != nullptr ? undo->automount : unit,
+                       undo->msg);
     if (rc == 0 && undo->identity != nullptr) {
         rc = remove_identity(undo, file);
     }
@@ -336,7 +322,8 @@ static int remove_units(struct undo *undo, FILE *file)
         rc = remove_file(undo, undo->automount, file);
     }
     rc = rc != 0 ? rc : remove_file(undo, unit, file);
-    return rc != 0 ? rc : systemctl(undo, "daemon-reload", nullptr);
+    return rc != 0 ? rc
+                   : program_systemctl("daemon-reload", nullptr, undo->msg);
 }
 
 int setup_undo(const char *mountpoint, FILE *file, struct errmsg *msg)

@@ -165,33 +165,14 @@ static const char *describe_mount(const struct setup_entry *entry,
                         entry->form == SETUP_MOUNT ? UNIT_INSTALL : "");
 }
 
-/* `unit` may be NULL. */
-static int systemctl(const char *verb,
-                     const struct unit *unit,
-                     struct errmsg *msg)
-{
-    const char *const argv[] = { "systemctl",
-                                 "--quiet",
-                                 verb,
-                                 "--",
-                                 unit != nullptr ? unit->name : nullptr,
-                                 nullptr };
-    int rc = program_run(argv, -1, msg);
-
-    if (rc == -EIO) {
-        errmsg_set(msg, "'systemctl %s' has failed, and the units are removed",
-                   verb);
-    }
-    return rc;
-}
-
 static int activate(const struct unit *unit, struct errmsg *msg)
 {
-    int rc = systemctl("enable", unit, msg); /* this also reloads */
+    int rc =
+        program_systemctl("enable", unit->name, msg); /* this also reloads */
 
-    rc = rc != 0 ? rc : systemctl("start", unit, msg);
+    rc = rc != 0 ? rc : program_systemctl("start", unit->name, msg);
     if (rc != 0) {
-        (void)systemctl("disable", unit, nullptr);
+        (void)program_systemctl("disable", unit->name, nullptr);
     }
     return rc;
 }
@@ -223,7 +204,10 @@ static int install_units(const struct setup_entry *entry,
     if (rc != 0) {
         (void)unlink(mount.path);
         (void)unlink(automount.path);
-        (void)systemctl("daemon-reload", nullptr, nullptr);
+        (void)program_systemctl("daemon-reload", nullptr, nullptr);
+        const struct errmsg why = *msg;
+
+        errmsg_set(msg, "%s, and the units are removed", why.text);
         return rc;
     }
     (void)fprintf(

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "common/memory/arena.h"
+#include "common/text/path.h"
 #include "common/thread/spawn.h"
 
 void program_exec(const char *folder, const char *name, char *const *argv)
@@ -38,4 +39,18 @@ int program_run(const char *const *argv, int error_fd, struct errmsg *msg)
         errmsg_set(msg, "cannot run %s: %s", argv[0], err_exec_text(status));
     }
     return status <= 0 ? status : -EIO;
+}
+
+int program_systemctl(const char *verb, const char *unit, struct errmsg *msg)
+{
+    const char *name = unit != nullptr ? path_last_name(unit) : nullptr;
+    const char *const argv[] = { "systemctl", "--quiet", verb,
+                                 "--",        name,      nullptr };
+    int rc = program_run(argv, -1, msg);
+
+    if (rc == -EIO) {
+        errmsg_set(msg, "'systemctl %s%s%s' has failed", verb,
+                   name != nullptr ? " " : "", name != nullptr ? name : "");
+    }
+    return rc;
 }

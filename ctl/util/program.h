@@ -13,3 +13,7 @@ void program_exec(const char *folder, const char *name, char *const *argv);
 MUST_CHECK int program_run(const char *const *argv,
                            int error_fd,
                            struct errmsg *msg);
+
+/* Run `systemctl VERB UNIT`. `unit` is a name or a file, and may be NULL.
+ * Errors, described in `msg`: those of program_run() */
+int program_systemctl(const char *verb, const char *unit, struct errmsg *msg);
