@@ -358,7 +358,7 @@ static int place(const struct cluster_conf *conf, struct cluster_map *draft)
                                             .zone = conf->nodes[i].zone,
                                             .weight = conf->nodes[i].weight };
     }
-    if (conf->n_nodes > PLACEMENT_LEGACY_NODES_MAX) {
+    if (conf->n_nodes > PLACEMENT_SMALL_NODES_MAX) {
         shape = placement_shape_for(conf->n_nodes,
                                     draft->policy.k + draft->policy.m);
         draft->client_level = FEATURE_LEVEL_FLOOR;

@@ -1,7 +1,7 @@
 /* The value of Unlink.series_ns. At feature level 4 it is the time at which a
  * series of removals began. From level 5 it has a flag, and the lowest bits of
  * the time, which count 16 microseconds, are a hash of the program. Shards only
- * store it, and older commands ignore a time that follows the removal. Pure. */
+ * store it. Pure. */
 #pragma once
 
 #include <stdint.h>

@@ -53,8 +53,8 @@ static const Gabion__PauseReply *reply_of(const struct shard_calls *calls,
     return (const Gabion__PauseReply *)calls->results[shard].reply;
 }
 
-/* Send a request that begins no pause. A confirmed leader of any release
- * replies, with ESTALE if it finds nothing to do. */
+/* Send a request that begins no pause. A confirmed leader replies, with ESTALE
+ * if it finds nothing to do. */
 static void call_all(struct cluster_pause *pause,
                      uint32_t flush_ms,
                      int64_t search_ms)

@@ -23,8 +23,8 @@ constexpr unsigned PLACEMENT_PARTITIONS = 4096;
 constexpr unsigned PLACEMENT_PARTITIONS_MAX = 32768;
 
 /* Up to this many nodes, a first table with the lowest number of partitions is
- * computed as in every release, so that all programs agree on it. */
-constexpr unsigned PLACEMENT_LEGACY_NODES_MAX = 1024;
+ * computed as in release 0.6.0, so that all nodes agree on it. */
+constexpr unsigned PLACEMENT_SMALL_NODES_MAX = 1024;
 
 /* In a cluster, including dead ones. */
 constexpr unsigned PLACEMENT_NODES_MAX = 4608;

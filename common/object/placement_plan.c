@@ -762,7 +762,7 @@ int placement_plan(const struct placement_node *nodes,
         }
         keep(plan, table);
         /* Release 0.6.0 computes the smaller tables so, and must agree. */
-        if (plan->is_new && (n_nodes > PLACEMENT_LEGACY_NODES_MAX ||
+        if (plan->is_new && (n_nodes > PLACEMENT_SMALL_NODES_MAX ||
                              plan->n_rows > PLACEMENT_PARTITIONS)) {
             for (uint32_t p = 0; p < width; p++) {
                 deal(plan, p);

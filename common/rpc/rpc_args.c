@@ -75,7 +75,7 @@ static grpc_arg data_args[] = {
     ARG("grpc.http2.max_frame_size", DATA_FRAME_SIZE),
 };
 
-/* Clients of earlier releases send keepalive pings, which must be tolerated.
+/* A client's pings, as for measuring the bandwidth, never count against it.
  * The kernel detects clients that have vanished (connection_limit.h). */
 static grpc_arg server_args[] = {
     ARGS_COMMON,

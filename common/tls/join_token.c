@@ -2,11 +2,7 @@
  * Numbers are big-endian. The checksum detects copying mistakes.
  *
  *   1 version  2 node  8 made_ms  1 n_nodes - 1  3 valid_s  32 fingerprint
- *   16 MAC  3 checksum
- *
- * Release 0.1 reads the count as part of valid_s, and so refuses a token
- * for several nodes.
- */
+ *   16 MAC  3 checksum */
 #include "common/tls/join_token.h"
 
 #include <errno.h>

@@ -120,7 +120,7 @@ int map_place_store(const struct placement *placement,
 
 void map_place_allow_growth(Gabion__ClusterMap *map)
 {
-    if (map->n_node > PLACEMENT_LEGACY_NODES_MAX || map->n_class_table > 0 ||
+    if (map->n_node > PLACEMENT_SMALL_NODES_MAX || map->n_class_table > 0 ||
         map->n_hot_tier > 0) {
         map->client_level = FEATURE_LEVEL_FLOOR;
     }

@@ -342,12 +342,11 @@ static int main_file_control(sqlite3_file *base, int op, void *argument)
 static int main_shm_map(sqlite3_file *base,
                         int region,
                         int size,
-                        int extends,
+                        int, /* a region of zeros is as good as a missing one */
                         void volatile **ret_memory)
 {
     struct handle *handle = handle_of(base);
 
-    (void)extends; /* a region of zeros is as good as a missing one */
     return page_shm_map(&handle->file->shm, &handle->user, (size_t)region,
                         (size_t)size, ret_memory);
 }

@@ -27,8 +27,8 @@ static void start(struct pace_query *query, int64_t now_ms)
         raw_call_start(&query->call, &query->peer->links[RPC_CONTROL]) == 0;
 }
 
-/* A node that is down, or whose release lacks the method, is not slow. But the
- * queue of a slow link also breaks connections, so it stays avoided. */
+/* A node that is down is not slow. But the queue of a slow link also breaks
+ * connections, so it stays avoided. */
 static void take_result(struct pace_query *query, int64_t now_ms)
 {
     grpc_status_code status = query->call.batch.status;

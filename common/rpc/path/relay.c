@@ -5,8 +5,7 @@
  * A forwarded RPC_PROBE_METHOD asks whether this node can be the relay:
  *
  *   OK                   It can.
- *   FAILED_PRECONDITION  The target replies, but the path to it is faulty, or
- *                        its release has no Deliver.
+ *   FAILED_PRECONDITION  The target replies, but the path to it is faulty.
  *   any other status     The target does not reply. */
 #include "common/rpc/path/relay.h"
 

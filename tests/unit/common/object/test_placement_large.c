@@ -83,7 +83,7 @@ static void expect_even(void)
 
 static struct placement_shape choose_shape(void)
 {
-    return n_nodes > PLACEMENT_LEGACY_NODES_MAX
+    return n_nodes > PLACEMENT_SMALL_NODES_MAX
                ? placement_shape_for(n_nodes, cluster->n_blocks)
                : (struct placement_shape){ PLACEMENT_PARTITIONS,
                                            cluster->n_blocks };
