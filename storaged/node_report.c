@@ -12,6 +12,7 @@
 #include "common/rpc/path/path_watch.h"
 #include "common/rpc/rpc_caller.h"
 #include "common/rpc/rpc_metrics.h"
+#include "common/text/path.h"
 #include "proto/services.pb-c.h"
 #include "storaged/block/segment/record.h"
 #include "storaged/health/disk_meter.h"
@@ -63,7 +64,7 @@ static Gabion__ServedCalls *get_served(const struct rpc_request *request,
 {
     gabion__served_calls__init(calls);
     metric_table_sum(rpc_server_calls(rpc_request_server(request)),
-                     rpc_metrics_name(method->path), &calls->n, &calls->sum_ns);
+                     path_last_name(method->path), &calls->n, &calls->sum_ns);
     return calls;
 }
 

@@ -26,6 +26,7 @@
 #include "common/rpc/rpc_message.h"
 #include "common/rpc/rpc_metrics.h"
 #include "common/rpc/rpc_peer.h"
+#include "common/text/path.h"
 #include "common/thread/lock_guard.h"
 
 /* TCP takes at least 200 ms to repeat the last packet of a message. */
@@ -312,7 +313,7 @@ static void count_call(const struct rpc_call_impl *impl)
         (call->rc != 0 && !rpc_status_is_reply(impl->batch.status))) {
         note_symptoms(impl, duration_ns);
     }
-    rpc_client_count(impl->queue->client, rpc_metrics_name(call->method->path),
+    rpc_client_count(impl->queue->client, path_last_name(call->method->path),
                      call->rc != 0 ? call->rc : rpc_metrics_error(call->reply),
                      duration_ns);
 }

@@ -45,7 +45,7 @@ int rpc_client_set_identity(struct rpc_client *client,
 /* All calls must have finished and all queues be freed. NULL is allowed. */
 void rpc_client_free(struct rpc_client *client);
 
-/* Statistics of completed calls, keyed by rpc_metrics_name(). Borrowed. */
+/* Statistics of completed calls, keyed by path_last_name(). Borrowed. */
 const struct metric_table *rpc_client_calls(const struct rpc_client *client);
 
 constexpr unsigned RPC_ANY_NODE = 0;

@@ -7,13 +7,6 @@
 #include "common/rpc/rpc_client.h"
 #include "common/rpc/rpc_server.h"
 
-const char *rpc_metrics_name(const char *path)
-{
-    const char *slash = strrchr(path, '/');
-
-    return slash != nullptr ? slash + 1 : path;
-}
-
 int rpc_metrics_error(const ProtobufCMessage *reply)
 {
     const ProtobufCMessageDescriptor *type = reply->descriptor;

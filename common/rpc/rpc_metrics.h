@@ -8,10 +8,6 @@
 struct rpc_client;
 struct rpc_server;
 
-/* Return the metric label of a method, such as "PutBlock". Points into
- * `path`. */
-const char *rpc_metrics_name(const char *path);
-
 /* Return the error in a reply: field number 1 if it is an int32 named `error`,
  * as in all of Gabion's replies, otherwise 0. A reply from a peer may hold any
  * value. */

@@ -25,6 +25,7 @@
 #include "common/rpc/rpc_server_internal.h"
 #include "common/rpc/rpc_server_stream.h"
 #include "common/rpc_address.h"
+#include "common/text/path.h"
 #include "common/thread/lock_guard.h"
 
 constexpr int ARMED_PER_METHOD = 32;
@@ -318,7 +319,7 @@ static int init_poller(struct rpc_server *server, struct poller *poller)
 static void init_lanes(struct rpc_server *server, size_t i, void *handle)
 {
     const char *name = i < server->n_bindings
-                           ? rpc_metrics_name(server->bindings[i].method->path)
+                           ? path_last_name(server->bindings[i].method->path)
                            : "unknown";
     struct metric_calls *calls = metric_table_get(server->calls, name);
 

@@ -137,7 +137,7 @@ void rpc_server_set_identity(struct rpc_server *server,
 /* The port bound. */
 int rpc_server_port(const struct rpc_server *server);
 
-/* Statistics of the unary calls served, keyed by rpc_metrics_name() and timed
+/* Statistics of the unary calls served, keyed by path_last_name() and timed
  * from arrival to reply. Borrowed. */
 const struct metric_table *rpc_server_calls(const struct rpc_server *server);
 

@@ -13,6 +13,7 @@
 #include "common/log.h"
 #include "common/rpc/express/express_payload.h"
 #include "common/rpc/rpc_metrics.h"
+#include "common/text/path.h"
 #include "common/thread/backoff.h"
 #include "common/thread/lock_guard.h"
 #include "proto/block.pb-c.h"
@@ -71,7 +72,7 @@ int32_t block_outcome_error(struct block_service *service,
         log_limit_allow(&service->refused, REFUSED_PERIOD_MS, &n_dropped) !=
             0) {
         log_warn("request refused method=%s detail=\"%s\" more=%" PRIu64,
-                 rpc_metrics_name(rpc_request_method(request)->path),
+                 path_last_name(rpc_request_method(request)->path),
                  outcome->msg.text, n_dropped);
     }
     return -outcome->rc;
