@@ -37,8 +37,7 @@ struct objio_policy {
 };
 
 /* Set in the `unit` of a compressed object, in memory, in messages and in the
- * database. Release 0.1 rejects such a unit, so none of its programs can
- * mistake compressed bytes for data. */
+ * database. */
 constexpr unsigned OBJECT_COMPRESSED = 1;
 
 /* The bits of `unit` that hold an extended key version (key_version.h): its
