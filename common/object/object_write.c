@@ -42,6 +42,7 @@ struct put {
     struct object_writer *writer; /* borrowed */
     struct block_queue *queue;    /* borrowed */
     struct buf *buf;              /* borrowed */
+    struct buf *parity;           /* owned; NULL: it follows the data */
     uint32_t *checksums;          /* owned: n_units for each block */
     uint32_t n_units;             /* in a block */
     uint32_t stripe;
@@ -132,6 +133,17 @@ static void record(struct put *put)
     }
 }
 
+static struct buf *locate(const struct put *put,
+                          uint32_t index,
+                          size_t *ret_offset)
+{
+    uint32_t k = put->writer->policy.k;
+    bool is_apart = put->parity != nullptr && index >= k;
+
+    *ret_offset = (size_t)(is_apart ? index - k : index) * put->block_size;
+    return is_apart ? put->parity : put->buf;
+}
+
 static void encode(struct put *put, size_t length)
 {
     const struct object_writer *writer = put->writer;
@@ -145,7 +157,10 @@ static void encode(struct put *put, size_t length)
         uint32_t *checksums = put->checksums + at / CHECKSUM_UNIT;
 
         for (uint32_t i = 0; i < writer->n_blocks; i++) {
-            blocks[i] = put->buf->data + i * block_size + at;
+            size_t offset;
+            const struct buf *buf = locate(put, i, &offset);
+
+            blocks[i] = buf->data + offset + at;
         }
         ec_encode(writer->codec, blocks, blocks + k, size);
         for (size_t i = 0; i < writer->n_blocks; i++) {
@@ -205,8 +220,7 @@ static void start_put(struct put *put, uint32_t index, uint32_t node)
     op->key.object = writer->id;
     op->key.stripe = put->stripe;
     op->key.index = index;
-    op->buf = put->buf;
-    op->buf_offset = (size_t)index * put->block_size;
+    op->buf = locate(put, index, &op->buf_offset);
     op->checksums = put->checksums + (size_t)index * put->n_units;
     op->length = put->block_size;
     op->stream = writer->stream;
@@ -585,6 +599,10 @@ static int put_stripe(struct object_writer *writer,
         return -ENOMEM;
     }
     rc = reserve(writer, stripe);
+    if (rc == 0 && buf->size < (size_t)writer->n_blocks * put.block_size) {
+        put.parity = buf_new((size_t)writer->policy.m * put.block_size);
+        rc = put.parity != nullptr ? 0 : -ENOMEM;
+    }
     if (rc == 0) {
         encode(&put, length);
         rc = store(&put);
@@ -593,6 +611,7 @@ static int put_stripe(struct object_writer *writer,
     if (rc == 0) {
         record(&put);
     }
+    buf_unref(put.parity);
     free(put.checksums);
     return rc;
 }
@@ -635,14 +654,14 @@ int object_writer_put(struct object_writer *writer,
                       struct buf *buf,
                       size_t length)
 {
-    size_t capacity = (size_t)writer->policy.k * writer->policy.unit;
-    size_t buf_size = objio_stripe_buf_size(&writer->policy);
+    uint32_t k = writer->policy.k;
+    size_t capacity = (size_t)k * writer->policy.unit;
     struct buf *scratch;
     int rc;
 
     if (length == 0 || length > capacity ||
         stripe * (uint64_t)capacity + length > OBJECT_SIZE_MAX ||
-        buf->size < buf_size) {
+        buf->size < (size_t)k * stripe_block_size((uint32_t)length, k)) {
         return -EINVAL;
     }
     (void)pthread_mutex_lock(&writer->lock);
@@ -651,7 +670,7 @@ int object_writer_put(struct object_writer *writer,
     if (!writer->policy.is_encrypted && !writer->policy.is_compressed) {
         return put_stripe(writer, stripe, buf, length);
     }
-    scratch = buf_new(buf_size);
+    scratch = buf_new(objio_stripe_buf_size(&writer->policy));
     rc = scratch != nullptr ? transform(writer, stripe, scratch, &buf, &length)
                             : -ENOMEM;
     if (rc == 0) {

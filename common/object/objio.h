@@ -185,12 +185,12 @@ void object_writer_join_stream(struct object_writer *writer, uint64_t stream);
 
 /* Encode and store one stripe.
  *
- * `buf` holds at least objio_stripe_buf_size() bytes. Its first `length` bytes
- * are the stripe's data; this call may overwrite the rest with padding and
- * parity. The buffer must not change until its last reference is dropped,
- * because gRPC may hold it after the call returns. A block whose assigned node
- * is down goes to a spare of the partition; without a spare it is recorded as
- * missing.
+ * The first `length` bytes of `buf` are the stripe's data; this call may
+ * overwrite the rest with padding and parity. It allocates the parity if `buf`
+ * has less than objio_stripe_buf_size() bytes. The buffer must not change until
+ * its last reference is dropped, because gRPC may hold it after the call
+ * returns. A block whose assigned node is down goes to a spare of the
+ * partition; without a spare it is recorded as missing.
  *
  * Errors: -EIO     Fewer than min_write blocks were stored (also -ETIMEDOUT,
  *                  -EHOSTUNREACH). The caller may retry with the same bytes.
@@ -199,7 +199,7 @@ void object_writer_join_stream(struct object_writer *writer, uint64_t stream);
  *                  soon.
  *         -ERR_TOO_WIDE  See write_outage.h.
  *         -EINVAL  `length` is 0 or above k * unit, or the stripe is beyond
- *                  OBJECT_SIZE_MAX.
+ *                  OBJECT_SIZE_MAX, or `buf` has no room for k whole blocks.
  *         -ENOMEM  Out of memory. */
 MUST_CHECK int object_writer_put(struct object_writer *writer,
                                  uint32_t stripe,
