@@ -8,6 +8,7 @@
 
 #include "common/clock.h"
 #include "common/object/partial_sync.h"
+#include "common/object/stripe.h"
 #include "common/object/write_quorum.h"
 
 #include "client/data/file_types.h"
@@ -137,15 +138,17 @@ void log_object_unref(struct log_object *object)
 
 /* ------------------------------------------------------------------ storing */
 
-/* Store the stripe from a buffer that has room for parity. */
+/* Store the stripe from a buffer that has room for its padding. */
 static int put_stripe(struct stripe *stripe)
 {
     struct log_object *object = stripe->object;
     const struct log_env *env = object->env;
+    uint32_t k = env->policy.k;
     struct buf *buf;
     int rc;
 
-    if (stripe->buf->size >= env->stripe_buf_size) {
+    if (stripe->buf->size >=
+        (size_t)k * stripe_block_size((uint32_t)stripe->length, k)) {
         return object_writer_put(object->writer, stripe->index, stripe->buf,
                                  stripe->length);
     }
