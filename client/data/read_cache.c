@@ -11,6 +11,7 @@
 #include "common/hash_table.h"
 #include "common/object/small_read.h"
 #include "common/thread/lock_guard.h"
+#include "common/thread/worker.h"
 
 #include "client/ledger/handover_marks.h"
 
@@ -47,6 +48,10 @@ constexpr unsigned MISS_PART = 32;
 /* Read-ahead is not evicted for this long, because its reader may be waiting
  * for a disk while other readers fill the cache. */
 constexpr int AHEAD_KEPT_MS = 3000;
+
+/* A larger file passes through, however large the cache is. Its chunks then
+ * reuse their memory, and the kernel has its pages anyway. */
+constexpr uint64_t STREAM_KEPT_MAX = (uint64_t)128 << 20;
 
 /* The most chunks of a degraded stripe that are loaded together. */
 constexpr unsigned GROUP_MAX = 4;
@@ -105,6 +110,9 @@ struct read_cache {
     pthread_mutex_t lock;            /* guards all below and the entries */
     pthread_cond_t done;             /* an entry is no longer LOADING */
     struct read_cache_stats stats CACHED;
+    struct worker *trimmer CACHED; /* borrowed; or NULL */
+    int64_t trim_delay_ms CACHED;
+    int64_t used_ms CACHED;
     uint64_t ahead CACHED;               /* bytes of entries not yet used */
     int64_t credit CACHED;               /* bytes that guesses may load */
     uint64_t last_touched CACHED;        /* hash of a chunk */
@@ -235,13 +243,13 @@ static bool is_guess(enum read_need need)
            need == READ_TREE;
 }
 
-/* Make room for `size` bytes. */
-static void evict(struct read_cache *cache, size_t size)
+/* Make room for `size` bytes within `limit`. */
+static void evict(struct read_cache *cache, size_t size, uint64_t limit)
 {
     struct read_chunk *entry = TAILQ_FIRST(&cache->lru);
     int64_t now_ms = clock_mono_ms();
 
-    while (entry != nullptr && cache->stats.used + size > cache->limit) {
+    while (entry != nullptr && cache->stats.used + size > limit) {
         struct read_chunk *newer = TAILQ_NEXT(entry, lru_link);
 
         if (entry->pins == 0 &&
@@ -257,7 +265,28 @@ void read_cache_set_limit(struct read_cache *cache, uint64_t limit)
 {
     LOCK_GUARD(&cache->lock);
     cache->limit = limit;
-    evict(cache, 0);
+    evict(cache, 0, limit);
+}
+
+void read_cache_set_trimmer(struct read_cache *cache,
+                            struct worker *worker,
+                            int64_t delay_ms)
+{
+    LOCK_GUARD(&cache->lock);
+    cache->trimmer = worker;
+    cache->trim_delay_ms = delay_ms;
+}
+
+int64_t read_cache_used_ms(struct read_cache *cache)
+{
+    LOCK_GUARD(&cache->lock);
+    return cache->used_ms;
+}
+
+void read_cache_trim(struct read_cache *cache, uint64_t size)
+{
+    LOCK_GUARD(&cache->lock);
+    evict(cache, 0, size);
 }
 
 /* A new entry in the cache. NULL when out of memory or credit. */
@@ -273,7 +302,11 @@ static struct read_chunk *add(struct read_cache *cache,
         return nullptr;
     }
     entry->size = range.length;
-    evict(cache, cost_of(entry));
+    evict(cache, cost_of(entry), cache->limit);
+    cache->used_ms = clock_mono_ms();
+    if (cache->trimmer != nullptr) {
+        worker_wake_in(cache->trimmer, cache->trim_delay_ms);
+    }
     entry->cache = cache;
     entry->object = *range.object;
     entry->start = range.offset;
@@ -550,6 +583,7 @@ int read_cache_pin(struct read_cache *cache,
         return -ENOMEM;
     }
     entry->pins++;
+    cache->used_ms = clock_mono_ms();
     TAILQ_REMOVE(&cache->lru, entry, lru_link);
     TAILQ_INSERT_TAIL(&cache->lru, entry, lru_link);
     if (!entry->is_used) {
@@ -600,7 +634,8 @@ uint64_t read_cache_start(const struct read_chunk *chunk)
 enum read_need read_cache_stream_need(const struct read_cache *cache,
                                       uint64_t size)
 {
-    return size > cache->limit ? READ_PASSING : READ_WANTED;
+    return size > MIN(cache->limit, STREAM_KEPT_MAX) ? READ_PASSING
+                                                     : READ_WANTED;
 }
 
 uint64_t read_cache_ahead_max(struct read_cache *cache)

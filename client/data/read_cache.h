@@ -32,6 +32,7 @@
 constexpr unsigned READ_CHUNK_MAX = 1u << 20;
 
 struct read_cache;
+struct worker;
 struct read_chunk;
 
 /* Create a cache of at most about `limit` bytes. `objio` and `window` are
@@ -107,6 +108,17 @@ enum read_need {
     READ_PASSING_GUESS,
     READ_TREE, /* a guess at later files, which passes once all of it is read */
 };
+
+/* Have the cache wake the worker `delay_ms` after it has grown. */
+void read_cache_set_trimmer(struct read_cache *cache,
+                            struct worker *worker,
+                            int64_t delay_ms);
+
+/* When the cache was last read or has grown, by clock_mono_ms(); 0: never. */
+int64_t read_cache_used_ms(struct read_cache *cache);
+
+/* Evict all but the latest `size` bytes, as far as they are not in use. */
+void read_cache_trim(struct read_cache *cache, uint64_t size);
 
 /* The need of a sequential reader of a file of `size` bytes. */
 enum read_need read_cache_stream_need(const struct read_cache *cache,

@@ -38,6 +38,13 @@
 constexpr unsigned BUF_SMALL = 64u << 10;
 constexpr unsigned BUF_MEDIUM = 256u << 10;
 
+/* A small buffer that gets this many bytes at once is in the journal, like all
+ * full ones. Smaller writes are copied there, and so can be overwritten. */
+constexpr unsigned JOURNALED_MIN = 32u << 10;
+
+/* Such a write is probably its file's last, unless it is a multiple of this. */
+constexpr unsigned CHUNK_ALIGNMENT = 4096;
+
 constexpr unsigned STREAM_STEP_MIN = 512u << 10;
 
 /* The unreserved bytes that an object with reserved ones may have. */
@@ -70,6 +77,30 @@ static size_t choose_size(const struct log_env *env,
     return env->stripe_buf_size;
 }
 
+/* Take a buffer for `length` bytes, of which the stripe has `old_length`. */
+static int take_buffer(const struct log_object *object,
+                       size_t index,
+                       size_t old_length,
+                       size_t length,
+                       bool force,
+                       struct buf **ret_buf)
+{
+    const struct log_env *env = object->env;
+    size_t size = choose_size(env, length, index);
+    struct ledger *ledger =
+        size == env->stripe_buf_size || length - old_length >= JOURNALED_MIN
+            ? object->ledger
+            : nullptr;
+
+    if (ledger != nullptr && size < env->stripe_length && old_length == 0 &&
+        length % CHUNK_ALIGNMENT != 0) {
+        size = roundup(length, CHUNK_ALIGNMENT);
+    }
+    return write_memory_take_journaled(env->memory, ledger, size,
+                                       MIN(size, env->stripe_length), force,
+                                       ret_buf);
+}
+
 /* Append an empty stripe; takes over the buffer unless it fails. */
 static int add_stripe(struct log_object *object, struct buf *buf)
 {
@@ -100,10 +131,8 @@ static int reserve_stripe(struct log_object *object,
                           size_t length,
                           bool *force)
 {
-    const struct log_env *env = object->env;
     struct stripe *stripe = nullptr;
     struct buf *buf;
-    size_t size;
     int rc;
 
     assert(index <= object->n_stripes);
@@ -113,10 +142,8 @@ static int reserve_stripe(struct log_object *object,
             return 0;
         }
     }
-    size = choose_size(env, length, index);
-    rc = write_memory_take_journaled(
-        env->memory, size == env->stripe_buf_size ? object->ledger : nullptr,
-        size, *force, &buf);
+    rc = take_buffer(object, index, stripe != nullptr ? stripe->length : 0,
+                     length, *force, &buf);
     if (rc != 0) {
         return rc;
     }
@@ -267,6 +294,20 @@ static int begin_object(struct stripe_log *log, struct log_object **ret_object)
     return 0;
 }
 
+/* The next object of a stream begins with a full buffer. */
+static int reserve_for_log(const struct stripe_log *log,
+                           struct log_object *object,
+                           size_t length,
+                           bool *force)
+{
+    size_t stripe_length = log->env->stripe_length;
+    bool continues = object->size == 0 &&
+                     MAX(log->size, log->previous_size) >= stripe_length;
+
+    return reserve(object, continues ? MAX(length, stripe_length) : length,
+                   force);
+}
+
 int stripe_log_reserve(struct stripe_log *log, size_t length)
 {
     const struct log_env *env = log->env;
@@ -287,10 +328,10 @@ int stripe_log_reserve(struct stripe_log *log, size_t length)
         rc = begin_object(log, &log->next);
     }
     if (rc == 0) {
-        rc = reserve(log->current, MIN(length, left), &force);
+        rc = reserve_for_log(log, log->current, MIN(length, left), &force);
     }
     if (rc == 0 && length > left) {
-        rc = reserve(log->next, length - (size_t)left, &force);
+        rc = reserve_for_log(log, log->next, length - (size_t)left, &force);
     }
     if (rc != 0) {
         trim(log);

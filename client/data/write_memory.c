@@ -27,12 +27,12 @@ constexpr unsigned SMALL_SHARE = 32;
 constexpr uintptr_t HUGE_PAGE_SIZE = (uintptr_t)2 << 20;
 
 struct write_memory {
-    pthread_mutex_t lock;          /* guards all below */
-    pthread_cond_t changed;        /* `changes` was incremented */
-    uint64_t limit REBUILT;        /* bytes */
-    struct ledger *ledger REBUILT; /* borrowed; NULL until it is needed */
-    uint64_t loan HINT;            /* see write_memory_set_loan() */
+    pthread_mutex_t lock;   /* guards all below */
+    pthread_cond_t changed; /* `changes` was incremented */
+    uint64_t limit REBUILT; /* bytes */
+    uint64_t loan HINT;     /* see write_memory_set_loan() */
     _Atomic uint64_t n_overflows HINT;
+    _Atomic int64_t taken_ms HINT;
     _Atomic uint64_t used REBUILT;       /* bytes in buffers that live */
     _Atomic uint64_t small_used REBUILT; /* of those, in small files */
     size_t stripe_size REBUILT;        /* bytes of an ordinary stripe buffer */
@@ -168,86 +168,116 @@ static void prefer_huge_pages(const struct buf *buf)
     }
 }
 
+/* The context of a buffer in the journal. */
+struct journaled {
+    struct write_memory *memory TRANSIENT; /* borrowed */
+    struct ledger *ledger TRANSIENT;       /* borrowed */
+    size_t counted_size TRANSIENT;
+};
+
 static void journaled_released(struct buf *buf, void *context)
 {
-    struct write_memory *memory = context;
+    struct journaled *journaled = context;
 
-    ledger_release_stripe(memory->ledger, buf->data);
+    ledger_release_stripe(journaled->ledger, buf->data);
     buf->data = nullptr;
-    released(buf, memory);
+    buf->size = journaled->counted_size;
+    released(buf, journaled->memory);
+    free(journaled);
 }
 
 /* Count a buffer that is about to be allocated. */
-static int reserve(struct write_memory *memory,
-                   struct ledger *ledger,
-                   size_t size,
-                   bool force)
+static int reserve(struct write_memory *memory, size_t size, bool force)
 {
     LOCK_GUARD(&memory->lock);
     if (!force && must_wait_locked(memory, size)) {
         memory->n_overflows += is_full_locked(memory, size);
         return -EAGAIN;
     }
-    if (ledger != nullptr && memory->ledger == nullptr) {
-        memory->ledger = ledger;
-    }
-    assert(ledger == nullptr || ledger == memory->ledger);
+    memory->taken_ms = clock_mono_ms();
     memory->used += size;
     memory->refs++;
     return 0;
 }
 
-/* Give the empty buffer `size` bytes that exist already, if there are any. */
-static bool fill_reused(struct write_memory *memory,
-                        struct ledger *ledger,
-                        size_t size,
-                        struct buf *buf)
+/* Give an empty buffer `size` bytes that exist already. */
+static void fill(struct buf *buf, uint8_t *data, size_t size)
 {
-    uint8_t *data = ledger_take_stripe(ledger, size);
+    buf_free_data(buf->data);
+    buf->data = data;
+    buf->size = size;
+}
 
-    buf->on_free = data != nullptr ? journaled_released : nullptr;
+/* NULL if the journal has no room, or when out of memory. */
+static struct buf *new_journaled(struct journaled wanted, size_t size)
+{
+    struct journaled *journaled = malloc(sizeof *journaled);
+    struct buf *buf = journaled != nullptr ? buf_new(0) : nullptr;
+    uint8_t *data =
+        buf != nullptr ? ledger_take_stripe(wanted.ledger, size) : nullptr;
+
     if (data == nullptr) {
+        buf_unref(buf);
+        free(journaled);
+        return nullptr;
+    }
+    fill(buf, data, size);
+    *journaled = wanted;
+    buf->on_free = journaled_released;
+    buf->context = journaled;
+    return buf;
+}
+
+/* NULL when out of memory. */
+static struct buf *new_plain(struct write_memory *memory, size_t size)
+{
+    uint8_t *data = nullptr;
+    struct buf *buf;
+
+    if (size >= memory->stripe_size) {
         LOCK_GUARD(&memory->lock);
         data = recycle_locked(memory, size);
     }
-    if (data != nullptr) {
-        buf_free_data(buf->data);
-        buf->data = data;
-        buf->size = size;
+    buf = buf_new(data != nullptr ? 0 : size);
+    if (buf == nullptr) {
+        buf_free_data(data);
+        return nullptr;
     }
-    return data != nullptr;
+    if (data != nullptr) {
+        fill(buf, data, size);
+    } else {
+        prefer_huge_pages(buf);
+    }
+    buf->on_free = released;
+    buf->context = memory;
+    return buf;
 }
 
 int write_memory_take_journaled(struct write_memory *memory,
                                 struct ledger *ledger,
                                 size_t size,
+                                size_t data_size,
                                 bool force,
                                 struct buf **ret_buf)
 {
-    bool may_reuse = ledger != nullptr || size >= memory->stripe_size;
-    int rc = reserve(memory, ledger, size, force);
-    struct buf *buf;
+    int rc = reserve(memory, size, force);
+    struct buf *buf = nullptr;
 
+    assert(data_size <= size);
     if (rc != 0) {
         return rc;
     }
-    buf = buf_new(may_reuse ? 0 : size);
-    if (buf != nullptr && may_reuse &&
-        !fill_reused(memory, ledger, size, buf)) {
-        buf_unref(buf);
-        buf = buf_new(size);
-        if (buf != nullptr) {
-            prefer_huge_pages(buf);
-        }
+    if (ledger != nullptr) {
+        buf = new_journaled((struct journaled){ memory, ledger, size },
+                            data_size);
     }
+    buf = buf != nullptr ? buf : new_plain(memory, size);
     if (buf == nullptr) {
         (void)pthread_mutex_lock(&memory->lock);
         memory->used -= size;
         unref_and_unlock(memory);
         return -ENOMEM;
     }
-    buf->on_free = buf->on_free != nullptr ? buf->on_free : released;
-    buf->context = memory;
     *ret_buf = buf;
     return 0;
 }
@@ -257,7 +287,22 @@ int write_memory_take(struct write_memory *memory,
                       bool force,
                       struct buf **ret_buf)
 {
-    return write_memory_take_journaled(memory, nullptr, size, force, ret_buf);
+    return write_memory_take_journaled(memory, nullptr, size, size, force,
+                                       ret_buf);
+}
+
+int64_t write_memory_taken_ms(struct write_memory *memory)
+{
+    return memory->taken_ms;
+}
+
+void write_memory_trim(struct write_memory *memory)
+{
+    LOCK_GUARD(&memory->lock);
+    while (memory->n_free > 0) {
+        buf_free_data(memory->free_list[--memory->n_free].iov_base);
+    }
+    memory->free_size = 0;
 }
 
 static void small_released(struct buf *buf, void *context)

@@ -34,11 +34,13 @@ MUST_CHECK int write_memory_take(struct write_memory *memory,
                                  bool force,
                                  struct buf **ret_buf);
 
-/* The same from the journal of `ledger`, if it has one with room
- * (ledger_take_stripe()). All calls must pass the same ledger. */
+/* The same from the journal of `ledger`, if that is not NULL and has room
+ * (ledger_take_stripe()). Such a buffer has only `data_size` bytes. The rest of
+ * `size` is counted for the parity, which needs no journal. */
 MUST_CHECK int write_memory_take_journaled(struct write_memory *memory,
                                            struct ledger *ledger,
                                            size_t size,
+                                           size_t data_size,
                                            bool force,
                                            struct buf **ret_buf);
 
@@ -79,6 +81,12 @@ void write_memory_made_room(struct write_memory *memory);
 
 /* Wait until a buffer is released, at most `timeout_ms`. */
 void write_memory_wait_release(struct write_memory *memory, int64_t timeout_ms);
+
+/* When a buffer was last taken, by clock_mono_ms(); 0: never. */
+int64_t write_memory_taken_ms(struct write_memory *memory);
+
+/* Free the buffers that await reuse. */
+void write_memory_trim(struct write_memory *memory);
 
 /* Bytes currently allocated. */
 uint64_t write_memory_used(struct write_memory *memory);

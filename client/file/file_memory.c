@@ -19,6 +19,7 @@
 #include "client/file/file_memory.h"
 
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/array.h"
 #include "common/clock.h"
@@ -30,6 +31,9 @@
 /* A round begins once this fraction of cache_size has been written. With the
  * parity of ec:4+2, that is a quarter of the write memory. */
 constexpr int ROUND_PART = 16;
+
+/* While the nodes keep up, larger rounds only take more fresh memory. */
+constexpr uint64_t ROUND_SIZE_MAX = (uint64_t)16 << 20;
 
 /* It also begins once so many closed files are pending, which fill messages.
  * The shards then work while the program does, and not after it. */
@@ -47,7 +51,8 @@ constexpr int RELEASE_WAIT_MS = 1000;
 
 static bool is_round_due(const struct file_store *store)
 {
-    return store->written_size >= store->config.cache_size / ROUND_PART ||
+    return store->written_size >=
+               MIN(store->config.cache_size / ROUND_PART, ROUND_SIZE_MAX) ||
            (store->written_size > 0 && store->n_left_dirty >= ROUND_FILES);
 }
 

@@ -6,6 +6,7 @@
 #include "common/clock.h"
 #include "common/object/policy.h"
 #include "common/object/stripe.h"
+#include "common/resident.h"
 
 #include "client/api/client_config.h"
 #include "client/data/log_env.h"
@@ -21,8 +22,10 @@ constexpr int WRITEBACK_DEFAULT_MS = 1000;
 /* Minimum interval between messages about background failures. */
 constexpr int LOG_PERIOD_MS = 10000;
 
-/* How long after the last write the ledger returns its free memory. */
+/* How long after the last read or write a mount returns its free memory, and
+ * its read cache beyond IDLE_CACHE_SIZE. The kernel still has those bytes. */
 constexpr int TRIM_AFTER_MS = 30000;
+constexpr uint64_t IDLE_CACHE_SIZE = (uint64_t)16 << 20;
 
 /* Parameters for creating objects of a non-default policy. */
 struct policy_env {
@@ -117,15 +120,25 @@ static int64_t trim_when_idle(struct file_store *store)
     struct ledger *ledger = store->config.meta->ledger;
     int64_t now_ms = clock_mono_ms();
     bool is_idle = !file_store_has_unsaved(store);
+    int64_t used_ms;
 
     if (!file_memory_repay(store, is_idle) || !is_idle) {
         store->trim_ms = now_ms + TRIM_AFTER_MS;
         return FILE_STORE_TICK_MS;
     }
-    if (ledger != nullptr && now_ms < store->trim_ms) {
+    used_ms = MAX(write_memory_taken_ms(store->memory),
+                  read_cache_used_ms(store->cache));
+    if (ledger == nullptr || (used_ms == 0 && store->trim_ms == 0)) {
+        return WORKER_NO_TIMER;
+    }
+    store->trim_ms = MAX(store->trim_ms, used_ms + TRIM_AFTER_MS);
+    if (now_ms < store->trim_ms) {
         return store->trim_ms - now_ms;
     }
     ledger_trim(ledger);
+    write_memory_trim(store->memory);
+    read_cache_trim(store->cache, IDLE_CACHE_SIZE);
+    (void)resident_trim(0);
     return WORKER_NO_TIMER;
 }
 
@@ -273,6 +286,9 @@ static int init_parts(struct file_store *store)
     if (rc == 0) {
         rc = read_cache_new(config->objio, store->reads, cache_limit,
                             &store->cache);
+    }
+    if (rc == 0 && config->meta->ledger != nullptr) {
+        read_cache_set_trimmer(store->cache, &store->writeback, TRIM_AFTER_MS);
     }
     return rc;
 }

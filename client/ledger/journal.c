@@ -16,6 +16,8 @@
 
 constexpr size_t SEGMENT_SIZE = (size_t)4 << 20;
 
+constexpr size_t STRIPE_ALIGNMENT = 64; /* as that of a struct buf */
+
 /* More than the largest deferred op. */
 constexpr size_t PROMISE_ROOM = (size_t)128 << 10;
 
@@ -317,15 +319,48 @@ uint64_t ledger_journal_activity(const struct ledger *ledger)
 
 /* ------------------------------------------------------------------ stripes */
 
+static void close_shared_locked(struct journal *journal)
+{
+    spool_release(journal->shared);
+    journal->shared = nullptr;
+}
+
+/* Creating a file costs as much as filling 200 KiB, and files of one size can
+ * be reused for any stripes. */
+static uint8_t *take_shared(struct journal *journal, size_t size)
+{
+    LOCK_GUARD(&journal->lock);
+    uint8_t *bytes;
+
+    if (journal->shared == nullptr ||
+        journal->shared_end + size > SPOOL_SHARED_SIZE) {
+        close_shared_locked(journal);
+        journal->shared_end = 0;
+        if (take_file(journal, SPOOL_DATA, SPOOL_SHARED_SIZE,
+                      &journal->shared) != 0) {
+            assert(journal->shared == nullptr);
+            return nullptr;
+        }
+    }
+    spool_hold(journal->shared, 0);
+    bytes = journal->shared->bytes + journal->shared_end;
+    journal->shared_end += roundup(size, STRIPE_ALIGNMENT);
+    return bytes;
+}
+
 uint8_t *ledger_take_stripe(struct ledger *ledger, size_t size)
 {
     struct journal *journal = ledger != nullptr ? ledger->journal : nullptr;
     struct spool_file *file;
 
-    return journal != nullptr && journal->state == JOURNAL_OPEN &&
-                   take_file(journal, SPOOL_DATA, size, &file) == 0
-               ? file->bytes
-               : nullptr;
+    if (journal == nullptr || journal->state != JOURNAL_OPEN) {
+        return nullptr;
+    }
+    if (size <= SPOOL_SHARED_SIZE / 2) {
+        return take_shared(journal, size);
+    }
+    return take_file(journal, SPOOL_DATA, size, &file) == 0 ? file->bytes
+                                                            : nullptr;
 }
 
 struct spool_file *ledger_find_stripe(struct ledger *ledger,
@@ -362,8 +397,8 @@ Gabion__SavedPlace ledger_place_of(const struct spool_file *file,
 
 /* --------------------------------------------------------------------- life */
 
-/* Release a segment that has no use, so that an idle mount has none. */
-static void retire_segment(struct journal *journal, bool is_idle)
+/* Release the files that have no use, so that an idle mount has none. */
+static void retire_files(struct journal *journal, bool is_idle)
 {
     uint64_t settled = ledger_settled(journal->ledger);
 
@@ -372,6 +407,10 @@ static void retire_segment(struct journal *journal, bool is_idle)
         (spool_is_old(journal->segment) ||
          (is_idle && settled >= journal->floor))) {
         close_segment_locked(journal);
+    }
+    if (journal->shared != nullptr &&
+        (is_idle || spool_is_old(journal->shared))) {
+        close_shared_locked(journal);
     }
 }
 
@@ -399,7 +438,7 @@ static int64_t tidy(void *context)
         journal->active_ms = now_ms;
     }
     is_idle = now_ms - journal->active_ms >= IDLE_TICK_MS;
-    retire_segment(journal, is_idle);
+    retire_files(journal, is_idle);
     settle(journal);
     if (!spool_trim(journal->spool, UNUSED_MS) && is_complete(journal)) {
         return WORKER_NO_TIMER;
@@ -545,6 +584,7 @@ bool ledger_end_journal(struct ledger *ledger)
             journal_dir_remove(journal->dir.about->path);
         }
         close_segment_locked(journal);
+        close_shared_locked(journal);
     }
     return journal->is_left;
 }

@@ -71,6 +71,8 @@ struct journal {
     uint64_t floor REBUILT;    /* for the next one */
     uint8_t *session REBUILT;  /* owned: its latest record; or NULL */
     size_t session_size REBUILT;
+    struct spool_file *shared REBUILT; /* counted, or NULL: for small stripes */
+    size_t shared_end REBUILT;         /* of those that it has */
     int logged_error HINT;
     bool is_left TRANSIENT; /* it has ended with all unsettled changes */
 

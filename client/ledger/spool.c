@@ -103,6 +103,10 @@ static int map(struct spool_file *file, bool is_new)
         file->bytes = bytes;
         (void)madvise(bytes, file->size, MADV_DONTDUMP);
     }
+    if (bytes != MAP_FAILED && is_new && file->kind == SPOOL_DATA) {
+        /* Large folios halve the cost of new pages. */
+        (void)madvise(bytes, file->size, MADV_HUGEPAGE);
+    }
     (void)close(fd);
     return rc;
 }
@@ -121,10 +125,15 @@ static struct spool_file *new_file(struct spool *spool,
     return file;
 }
 
+static uint64_t hash_of(uintptr_t address)
+{
+    return hash_u64(address / SPOOL_SHARED_SIZE);
+}
+
 static void list_locked(struct spool *spool, struct spool_file *file)
 {
     hash_table_insert(&spool->files, &file->by_address,
-                      hash_u64((uintptr_t)file->bytes));
+                      hash_of((uintptr_t)file->bytes));
 }
 
 /* Move a free file to the caller's list, for destroy_all(). */
@@ -248,10 +257,21 @@ int spool_take(struct spool *spool,
 
 struct spool_file *spool_find(struct spool *spool, const uint8_t *bytes)
 {
+    uintptr_t address = (uintptr_t)bytes;
+
     LOCK_GUARD(&spool->lock);
-    return HASH_ENTRY(
-        hash_table_find(&spool->files, hash_u64((uintptr_t)bytes)),
-        struct spool_file, by_address);
+    for (size_t i = 0; i < 2; i++) {
+        HASH_TABLE_FOR_EACH_MATCH (link, &spool->files,
+                                   hash_of(address - i * SPOOL_SHARED_SIZE)) {
+            struct spool_file *file =
+                HASH_ENTRY(link, struct spool_file, by_address);
+
+            if (address - (uintptr_t)file->bytes < file->size) {
+                return file;
+            }
+        }
+    }
+    return nullptr;
 }
 
 struct spool_file *spool_next(struct spool *spool,

@@ -21,6 +21,9 @@
 /* The bound on all files of a journal. */
 constexpr size_t SPOOL_SIZE_MAX = (size_t)1 << 30;
 
+/* Only a file of up to this size can be found by an address inside it. */
+constexpr size_t SPOOL_SHARED_SIZE = (size_t)4 << 20;
+
 enum spool_kind {
     SPOOL_LOG,
     SPOOL_DATA
@@ -60,11 +63,12 @@ MUST_CHECK int spool_take(struct spool *spool,
                           size_t size,
                           struct spool_file **ret_file);
 
-/* Add a reference for a record of change `change` or an earlier one. */
+/* Add a reference for a record of change `change` or an earlier one, or with 0
+ * for a part of its memory. */
 void spool_hold(struct spool_file *file, uint64_t change);
 void spool_release(struct spool_file *file); /* NULL is allowed */
 
-/* The file that is mapped at exactly this address, or NULL. */
+/* The file that is mapped at this address, or NULL. */
 struct spool_file *spool_find(struct spool *spool, const uint8_t *bytes);
 
 /* The file after `file`, or the first for NULL; NULL at the end. Only while no
