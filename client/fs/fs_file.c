@@ -13,6 +13,11 @@
 #include "client/fs/fs_impl.h"
 #include "client/inode/inode_name.h"
 #include "client/inode/inode_pages.h"
+#include "client/ledger/ledger_journal.h"
+
+/* A sync(2) after a new file of this size would write the journal's free files.
+ * Making them again costs little beside the next such file. */
+constexpr uint64_t STREAM_SIZE_LONG = (uint64_t)256 << 20;
 
 /* ------------------------------------------------------------ open, create */
 
@@ -265,6 +270,7 @@ static void expect_close(struct fs_file *file, int64_t until_ms)
 
 int fs_flush(struct fs_file *file, uint64_t lock_owner)
 {
+    bool has_changed = __atomic_load_n(&file->has_changed, __ATOMIC_RELAXED);
     struct file_locks *locks = file->client->locks;
     uint64_t ino = inode_number(file->inode);
     bool has_locks = file_locks_has(locks, ino, lock_owner, false);
@@ -278,6 +284,13 @@ int fs_flush(struct fs_file *file, uint64_t lock_owner)
     __atomic_store_n(&file->has_changed, false, __ATOMIC_RELAXED);
     if (rc == 0 && fs_is_writable(file)) {
         file_compact(file->file, true);
+    }
+    if (file->is_new && fs_is_read_write(file)) {
+        bypass_note_close(&file->client->bypass, ino);
+    }
+    if (rc == 0 && has_changed && file->is_new &&
+        fs_attr_last(file->inode).allocated >= STREAM_SIZE_LONG) {
+        ledger_shrink_journal(file->client->config.ledger);
     }
     if (fs_is_writable(file) && file_is_unfinished(file->file)) {
         announcer_note_flush(&file->client->announcer, ino);

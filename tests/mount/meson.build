@@ -41,7 +41,7 @@ mount_tests = {
   'efficiency': {
     'mount': {'bounds': 10, 'idle': 15, 'placement': 10},
     'extended': {
-      'cold': 10, 'cross_shard': 30, 'everyday': 30, 'large_directory': 10, 'large_file': 10,
+      'buffers': 10, 'cold': 10, 'cross_shard': 30, 'everyday': 30, 'large_directory': 10, 'large_file': 10,
       'many_writers': 20, 'node_memory': 20,
     },
     'long': {'everyday_inodes': 30},
@@ -70,7 +70,7 @@ mount_tests = {
   },
   'posix': {
     'mount': {
-      'copies': 10, 'exact': 10, 'fallocate': 15, 'handles': 5, 'idmap': 10, 'inode_numbers': 5, 'kernel': 5,
+      'copies': 10, 'creators': 10, 'exact': 10, 'fallocate': 15, 'handles': 5, 'idmap': 10, 'inode_numbers': 5, 'kernel': 5,
       'model': 10, 'moving_data': 5, 'munmap': 5, 'nfs': 5, 'orphans': 40, 'posix': 15, 'samba': 10, 'sync_gate': 30,
       'syncfs': 35, 'tree': 15,
     },
