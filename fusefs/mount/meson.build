@@ -1,4 +1,5 @@
 fusefs_sources += files(
+  'cache_size.c',
   'mount.c',
   'mount_attach.c',
   'mount_channel.c',

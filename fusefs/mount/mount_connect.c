@@ -2,23 +2,22 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <poll.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
+#include <unistd.h>
 
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/memory/group_limit.h"
 #include "common/rpc/express/express_budget.h"
+#include "fusefs/mount/cache_size.h"
 #include "fusefs/mount/mount_impl.h"
 
 #include "client/api/fs_outage.h"
 
 /* The pause between two attempts. */
 constexpr int RETRY_PAUSE_MS = 1000;
-
-/* cache_size is at most this fraction of a memory limit. The other caches may
- * take as much again, and so may the ledger (docs/sizing.md). */
-constexpr unsigned LIMIT_PART = 6;
 
 /* Beside timeout=, an attempt has this long to find a node. */
 constexpr int SEARCH_MS = 11000;
@@ -28,18 +27,47 @@ static bool is_interrupted(void)
     return ops_is_interrupted() || fs_outage_ends_wait();
 }
 
+/* The filesystems of Gabion that this process sees, and its own if that is yet
+ * to be mounted. */
+static size_t count_clients(const struct mount *mount)
+{
+    struct mountpoint_line *lines = nullptr;
+    size_t n_lines = 0;
+    size_t n = 0;
+
+    if (mountpoint_list(nullptr, &lines, &n_lines) != 0) {
+        log_debug("cannot count the other mounts");
+    }
+    for (size_t i = 0; i < n_lines; i++) {
+        size_t first = 0;
+
+        while (!mountpoint_is_same_filesystem(&lines[first], &lines[i])) {
+            first++;
+        }
+        n += first == i;
+    }
+    free(lines);
+    return mount->succession->is_successor ? MAX(n, 1) : n + 1;
+}
+
 static uint64_t fit_cache_size(const struct mount *mount)
 {
     uint64_t wanted = mount->options->client.cache_size;
-    uint64_t limit = group_memory_limit("");
-    uint64_t size = MAX(limit / LIMIT_PART >> 20 << 20, CLIENT_CACHE_SIZE_MIN);
+    struct cache_size_limits limits = { .group = group_memory_limit(""),
+                                        .n_clients = 1 };
+    uint64_t size;
 
-    if (size >= wanted) {
-        return wanted;
+    if (wanted == 0) {
+        limits.machine =
+            (uint64_t)sysconf(_SC_PHYS_PAGES) * (unsigned)getpagesize();
+        limits.n_clients = count_clients(mount);
     }
-    log_info("cache_size is lowered to fit the control group's memory limit "
-             "cache_size=%" PRIu64 "M limit=%" PRIu64 "M",
-             size >> 20, limit >> 20);
+    size = cache_size_choose(wanted, limits);
+    if (size < (wanted != 0 ? wanted : CACHE_SIZE_AUTO_MIN)) {
+        log_info("cache_size is lowered to fit the control group's memory "
+                 "limit cache_size=%" PRIu64 "M limit=%" PRIu64 "M",
+                 size >> 20, limits.group >> 20);
+    }
     return size;
 }
 

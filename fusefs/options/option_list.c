@@ -146,6 +146,31 @@ static int parse_mode(const char *text, uint64_t *ret_value)
     return config_is_word(text, "auto") ? 0 : -EINVAL;
 }
 
+static int parse_size_or_auto(const char *text, uint64_t *ret_value)
+{
+    *ret_value = 0;
+    if (config_is_word(text, "auto")) {
+        return 0;
+    }
+    return config_parse_size(text, ret_value) == 0 && *ret_value > 0 ? 0
+                                                                     : -EINVAL;
+}
+
+static struct config_text print_size(uint64_t value)
+{
+    return setting_size.print(value);
+}
+
+static const struct setting_type size_or_auto = {
+    .syntax = "SIZE",
+    .noun = "size",
+    .hint = ", or 'auto'",
+    .parse = parse_size_or_auto,
+    .print = print_size,
+    .max = UINT64_MAX,
+    .off = "auto",
+};
+
 static const struct setting_type yes_no_auto = {
     .syntax = "yes|no|auto",
     .noun = "mode",
@@ -229,9 +254,9 @@ static const struct setting conf_rows[] = {
     SETTING_CHOICE("dir_placement", client.dir_placement, placement, "auto",
         "shard of a new directory: its parent's unless that is much larger or "
         "busier than the others; 'spread' always spreads the top three levels"),
-    SETTING_NUMBER("cache_size", client.cache_size, setting_size,
-        CLIENT_CACHE_SIZE_MIN, UINT64_MAX, "256M",
-        "memory for file data"),
+    SETTING_NUMBER("cache_size", client.cache_size, size_or_auto,
+        CLIENT_CACHE_SIZE_MIN, UINT64_MAX, "auto",
+        "memory for file data; 'auto' is 256M to 1G, by the machine's memory"),
     SETTING_NUMBER("writeback_time", client.writeback_ms, setting_time,
         100, MINUTE_MS, "1s",
         "maximum age of dirty data before writeback"),

@@ -35,6 +35,14 @@ bool sharing_ignores(const char *name)
     return text_is_among(name, names);
 }
 
+/* A client of 0.6.0 describes its default cache_size as a number. */
+static bool has_value(const char *other, const char *name, const char *value)
+{
+    return options_request_is(other, name, value) ||
+           (strcmp(name, "cache_size") == 0 && strcmp(value, "0") == 0 &&
+            options_request_is(other, name, "268435456"));
+}
+
 const char *sharing_find_difference(const char *own,
                                     const char *other,
                                     struct arena *arena)
@@ -47,7 +55,7 @@ const char *sharing_find_difference(const char *own,
 
         if (value != nullptr && !sharing_ignores(name) &&
             options_request_find(other, name) != nullptr &&
-            !options_request_is(other, name, value)) {
+            !has_value(other, name, value)) {
             return strcmp(name, "labels") == 0 ? "context" : name;
         }
     }

@@ -29,8 +29,8 @@ from .workload import AREAS, HANDOVER_WORKLOADS, LOCAL_DIRECTORY
 
 # attr_timeout=0 excludes the documented exception for a machine that stalls during a lookup.
 # The first mount creates the directories. The second has the default options.
-MOUNT_OPTIONS = (["attr_timeout=0", "timeout=4s", "dir_placement=spread"], [],
-                 ["attr_timeout=0"])
+MOUNT_OPTIONS = (["attr_timeout=0", "timeout=4s", "dir_placement=spread", "cache_size=256M"], [],
+                 ["attr_timeout=0", "cache_size=256M"])
 # Besides those of the first round, the files of so many rounds are kept and verified again.
 ROUNDS_KEPT = 2
 DENSE_FAULTS = 125  # in a round with --dense

@@ -11,7 +11,7 @@ KIB, MIB = 1 << 10, 1 << 20
 # How many files a tool gets at most, and the range of their sizes. A close promises up to 4 MiB.
 SIZES = ((12, 1, 12 * KIB), (12, 16 * KIB, 200 * KIB), (2, 2 * MIB, 4 * MIB),
          (1, 4 * MIB + 1, 7 * MIB))
-# With parity, this exceeds the write memory of a mount with the default cache_size.
+# With parity, this exceeds the write memory of a mount with cache_size=256M.
 HUGE_SIZE = 70 * MIB
 
 RSYNC_TEMPORARY = re.compile(r"\.(.*)\.\w{6}")

@@ -195,9 +195,10 @@ static int read_client(struct errmsg *msg, bool *ret_is_within)
     rc = options_parse(&options, 5, argv, msg);
     *ret_is_within =
         options.client.timeout_ms >= 1000 &&
-        options.client.cache_size >= 32u << 20 && options.client.attr_ms >= 0 &&
-        options.client.entry_ms >= 0 && options.client.negative_ms >= 0 &&
-        options.log_level <= LOG_DEBUG;
+        (options.client.cache_size == 0 ||
+         options.client.cache_size >= 32u << 20) &&
+        options.client.attr_ms >= 0 && options.client.entry_ms >= 0 &&
+        options.client.negative_ms >= 0 && options.log_level <= LOG_DEBUG;
     options_clear(&options);
     return rc;
 }

@@ -21,7 +21,8 @@
 static bool are_within(const struct options *options)
 {
     return options->client.timeout_ms >= 1000 &&
-           options->client.cache_size >= 32u << 20 &&
+           (options->client.cache_size == 0 ||
+            options->client.cache_size >= 32u << 20) &&
            options->client.attr_ms >= 0 && options->client.entry_ms >= 0 &&
            options->client.negative_ms >= 0 &&
            options->log_level <= LOG_DEBUG && options->n_seeds >= 1 &&

@@ -37,7 +37,7 @@ echo 'metric_write(page, "gabion_new", METRIC_GAUGE, "Two " "strings", 1);' >gat
 refuses "docs/reference/mount-options.md is stale: run scripts/reference" reference --check
 grep -qF '+- `gabion_new` (gauge): Two strings' said || fail "the new metric is not found"
 reference
-grep -q '^- `cache_size=SIZE`: .*default: 256M' docs/reference/mount-options.md || fail "the option is not restored"
+grep -q '^- `cache_size=SIZE`: .*default: auto' docs/reference/mount-options.md || fail "the option is not restored"
 reference --check >said 2>&1 || fail "a new reference is stale"
 echo 'write_somehow("gabion_other");' >>gateway/new.c
 refuses "finds no help for the metric gabion_other" reference

@@ -151,6 +151,7 @@ unit_tests = {
   'transfer/s3/test_bucket_settings.c': [],
   'transfer/apply/test_protections.c': [],
   'transfer/stream/test_replication_stream.c': ['lib/stream_memory.c'],
+  'fusefs/test_cache_size.c': [],
   'fusefs/test_mountpoint.c': [],
   'fusefs/test_options.c': [],
   'fusefs/echo/test_echo_backlog.c': [],

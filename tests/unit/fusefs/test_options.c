@@ -101,7 +101,7 @@ START_TEST(defaults_are_as_documented)
     ck_assert_int_eq(options.client.attr_ms, 1000);
     ck_assert_int_eq(options.client.entry_ms, 0);
     ck_assert_int_eq(options.client.negative_ms, 0);
-    ck_assert_uint_eq(options.client.cache_size, 256u << 20);
+    ck_assert_uint_eq(options.client.cache_size, 0);
     ck_assert_int_eq(options.log_level, LOG_INFO);
     ck_assert(options.client.hard && !options.names_hard &&
               !options.foreground && !options.client.read_only);
