@@ -129,6 +129,7 @@ static int64_t trim_when_idle(struct file_store *store)
     used_ms = MAX(write_memory_taken_ms(store->memory),
                   read_cache_used_ms(store->cache));
     if (ledger == nullptr || (used_ms == 0 && store->trim_ms == 0)) {
+        ledger_trim(ledger); /* that of a predecessor */
         return WORKER_NO_TIMER;
     }
     store->trim_ms = MAX(store->trim_ms, used_ms + TRIM_AFTER_MS);

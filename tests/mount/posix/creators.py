@@ -120,5 +120,5 @@ def a_users_write_clears_set_id_bits(path, _):
 
 checks.run([only_creators_that_may_read_use_the_cache] * (sys.argv[3:] == ["bypass"]) +
            [other_handles_follow_the_creator, the_last_file_of_a_series_can_be_mapped,
-            stores_undo_no_write_to_their_page, a_new_program_runs, a_users_write_clears_set_id_bits],
-           *sys.argv[1:3])
+            stores_undo_no_write_to_their_page, a_new_program_runs,
+            a_users_write_clears_set_id_bits], *sys.argv[1:3])
