@@ -6,10 +6,18 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "common/mix64.h"
 #include "storaged/meta/db/meta_db_internal.h"
 
 /* Making room takes a query for each range, so it makes room for several. */
 constexpr unsigned RANGES_LEFT_MAX = META_PREALLOC_RANGES_MAX - 32;
+
+/* Where earlier searches have found a hole behind more than HINT_EXTENTS_MIN
+ * extents, by a hash of the file and the start of the range. A hint only tells
+ * the next search where to begin, so a wrong one changes no result. */
+constexpr unsigned HINTS = 4096;
+constexpr unsigned HINT_EXTENTS_MIN = 16;
+static _Atomic uint64_t hole_hints[HINTS];
 
 struct range {
     uint64_t from;
@@ -175,25 +183,82 @@ static struct range overlap(struct range a, struct range b)
     return (struct range){ from, MAX(from, MIN(a.to, b.to)) };
 }
 
-/* Count the bytes of the range that no extent covers. */
+/* The extents of the file ?1 that overlap [?2, ?3). */
+#define OVERLAPPING_EXTENTS                                    \
+    " FROM extent WHERE ino = ?1 AND offset < ?3"              \
+    " AND offset + length > ?2 AND offset >= coalesce((SELECT" \
+    " max(offset) FROM extent WHERE ino = ?1 AND offset <= ?2), ?2)"
+
+/* Count the bytes of the range that no extent covers. If it includes the whole
+ * file, the extents outside it are counted instead, which only cuts have. */
 static int count_holes(struct meta_db *db,
                        const struct meta_inode *inode,
                        struct range range,
                        uint64_t *ret_size)
 {
-    int64_t covered = 0;
+    bool is_whole = range.from == 0 && range.to >= MAX(inode->size, 1);
+    const struct range counted =
+        is_whole ? (struct range){ range.to, INT64_MAX } : range;
+    int64_t sum = 0;
     int rc = 0;
 
-    if (range.from < range.to && inode->allocated > 0) {
+    if (counted.from < counted.to && inode->allocated > 0) {
         rc = meta_sql_fetch(
             &db->writer,
             "SELECT coalesce(sum(min(offset + length, ?3) - max(offset, ?2)),"
-            " 0) FROM extent WHERE ino = ?1 AND offset < ?3"
-            " AND offset + length > ?2 AND offset >= coalesce((SELECT"
-            " max(offset) FROM extent WHERE ino = ?1 AND offset <= ?2), ?2)",
-            SQL_VALUES(inode->ino, range.from, range.to), &covered);
+            " 0)" OVERLAPPING_EXTENTS,
+            SQL_VALUES(inode->ino, counted.from, counted.to), &sum);
     }
-    *ret_size = range.to - range.from - (uint64_t)covered;
+    *ret_size = range.to - range.from -
+                (is_whole ? inode->allocated - (uint64_t)sum : (uint64_t)sum);
+    return rc;
+}
+
+/* Raise `range->from` to its first byte that no extent covers, or to at least
+ * its end. Add the extents before that to `*n_extents`. */
+static int skip_data(struct meta_db *db,
+                     uint64_t ino,
+                     struct range *range,
+                     size_t *n_extents)
+{
+    sqlite3_stmt *rows = nullptr;
+    int rc = meta_sql_query(&db->writer,
+                            "SELECT offset, length" OVERLAPPING_EXTENTS
+                            " ORDER BY offset",
+                            SQL_VALUES(ino, range->from, range->to), &rows);
+
+    SQL_FOR_ROWS (rows, &rc) {
+        if (meta_sql_u64(rows, 0) > range->from) {
+            break;
+        }
+        range->from = meta_sql_u64(rows, 0) + meta_sql_u64(rows, 1);
+        ++*n_extents;
+    }
+    return rc;
+}
+
+static int find_hole(struct meta_db *db,
+                     uint64_t ino,
+                     struct range range,
+                     bool *ret_has_hole)
+{
+    _Atomic uint64_t *hint =
+        &hole_hints[mix64(mix64(ino) + range.from) % HINTS];
+    uint64_t hinted = *hint;
+    uint64_t start =
+        hinted > range.from && hinted < range.to ? hinted : range.from;
+    struct range rest = { start, range.to };
+    size_t n_extents = 0;
+    int rc = skip_data(db, ino, &rest, &n_extents);
+
+    if (rc == 0 && rest.from >= rest.to && start > range.from) {
+        rest = (struct range){ range.from, start };
+        rc = skip_data(db, ino, &rest, &n_extents);
+    }
+    *ret_has_hole = rest.from < rest.to;
+    if (*ret_has_hole && n_extents > HINT_EXTENTS_MIN) {
+        *hint = rest.from;
+    }
     return rc;
 }
 
@@ -209,14 +274,16 @@ static int count_within(struct meta_db *db,
                         struct range range,
                         struct count *ret_count)
 {
+    bool has_all = range.from <= inode->preallocated.from &&
+                   inode->preallocated.to <= range.to;
     int rc = 0;
 
-    *ret_count = (struct count){ .all = 0 };
+    *ret_count = (struct count){ .unwritten = has_all ? inode->unwritten : 0 };
     for (size_t i = 0; rc == 0 && i < ranges->n; i++) {
         const struct range part = overlap(ranges->items[i], range);
-        uint64_t size;
+        uint64_t size = 0;
 
-        rc = count_holes(db, inode, part, &size);
+        rc = has_all ? 0 : count_holes(db, inode, part, &size);
         ret_count->all += part.to - part.from;
         ret_count->unwritten += size;
     }
@@ -307,11 +374,11 @@ static int finish(struct meta_db *db,
         size_t n_kept = 0;
 
         for (size_t i = 0; rc == 0 && i < ranges->n; i++) {
-            uint64_t size;
+            bool has_hole;
 
-            rc = count_holes(db, inode, ranges->items[i], &size);
+            rc = find_hole(db, inode->ino, ranges->items[i], &has_hole);
             ranges->items[n_kept] = ranges->items[i];
-            n_kept += size > 0;
+            n_kept += has_hole;
         }
         ranges->n = n_kept;
     }
@@ -423,7 +490,7 @@ int meta_prealloc_remove(struct meta_db *db,
                          uint64_t to)
 {
     const struct range range = { from, to };
-    struct count count = { .unwritten = inode->unwritten };
+    struct count count = { .all = 0 };
     struct ranges ranges;
     int rc;
 
@@ -431,8 +498,7 @@ int meta_prealloc_remove(struct meta_db *db,
         return 0;
     }
     rc = load(&db->writer, inode, &ranges);
-    if (rc == 0 &&
-        (inode->preallocated.from < from || to < inode->preallocated.to)) {
+    if (rc == 0) {
         rc = count_within(db, inode, &ranges, range, &count);
     }
     if (rc != 0 || count.unwritten > inode->unwritten) {

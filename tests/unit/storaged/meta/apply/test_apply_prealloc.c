@@ -298,6 +298,62 @@ START_TEST(joined_gaps_are_not_reserved)
 }
 END_TEST
 
+static int count_step(void *n_steps)
+{
+    ++*(uint64_t *)n_steps;
+    return 0;
+}
+
+/* What the ops of cost_with() do to a file with many extents. */
+enum load {
+    PUNCH_AMONG_HOLES,
+    PUNCH_BEHIND_DATA, /* the first range has its only hole in the middle */
+    PREALLOCATE_WRITTEN,
+    LOADS
+};
+
+/* The steps of SQLite's virtual machine for the second of two rounds. */
+static uint64_t cost_with(enum load load, uint64_t n_extents)
+{
+    const uint64_t n_ops = 2 * (uint64_t)META_PREALLOC_RANGES_MAX;
+    const uint64_t size = 4 * n_extents;
+    uint64_t n_steps = 0;
+
+    open_file(FEATURE_LEVEL_DORMANCY);
+    allocate(0, load == PUNCH_BEHIND_DATA ? size + 8 * n_ops : size,
+             ALLOCATE_EXTEND);
+    for (uint64_t i = 0; i < n_extents; i++) {
+        bool has_hole = load == PUNCH_AMONG_HOLES ||
+                        (load == PUNCH_BEHIND_DATA && i == n_extents / 2);
+
+        ck_assert_int_eq(meta_fixture_write(&f, ino, 4 * i, has_hole ? 2 : 4),
+                         0);
+    }
+    sqlite3_progress_handler(f.db->writer.handle, 1, count_step, &n_steps);
+    for (uint64_t i = 0; i < 2 * n_ops; i++) {
+        uint64_t at =
+            load == PUNCH_BEHIND_DATA ? size + 4 * i : mix64(i) % n_extents * 4;
+
+        n_steps = i == n_ops ? 0 : n_steps;
+        if (load == PREALLOCATE_WRITTEN) {
+            allocate(0, size, ALLOCATE_EXTEND);
+        } else {
+            allocate(at, at + 1, ALLOCATE_PUNCH);
+        }
+    }
+    sqlite3_progress_handler(f.db->writer.handle, 0, nullptr, nullptr);
+    meta_fixture_check_and_close(&f);
+    return n_steps;
+}
+
+START_TEST(an_op_costs_the_same_with_more_extents)
+{
+    uint64_t few = cost_with((enum load)_i, 1000);
+
+    ck_assert_uint_lt(cost_with((enum load)_i, 6000), few + few / 4);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("apply_prealloc");
@@ -314,6 +370,7 @@ int main(void)
     tcase_add_test(all, a_removal_takes_the_reservation_out_of_the_usage);
     tcase_add_test(all, older_levels_and_mounts_reserve_nothing);
     tcase_add_test(all, joined_gaps_are_not_reserved);
+    tcase_add_loop_test(all, an_op_costs_the_same_with_more_extents, 0, LOADS);
     tcase_add_loop_test(
         all, a_commit_keeps_only_a_ctime_that_was_shown_with_its_data, 0,
         sizeof overtaken / sizeof overtaken[0]);
