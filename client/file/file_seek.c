@@ -12,6 +12,26 @@ struct seek {
     int rc;                 /* of a failed fetch, which ends the search */
 };
 
+/* The attributes of such a file are used instead of its layout where possible.
+ * They miss holes only while the shard is still deleting the extents of a large
+ * truncation, as st_blocks does. */
+static bool has_many_extents(const struct file_view *view)
+{
+    return file_view_has_attr(view) &&
+           view->layout.extents.count >= LAYOUT_PAGE_SHORT;
+}
+
+/* If the attributes show that the committed file has no hole, and no pending
+ * change makes one, its size. Otherwise 0. */
+static uint64_t dense_size(const struct file_view *view)
+{
+    return has_many_extents(view) && view->attr.allocated == view->attr.size &&
+                   !pending_has_cuts(view->active) &&
+                   !pending_has_cuts(view->flushing)
+               ? view->attr.size
+               : 0;
+}
+
 /* The first data or hole byte at or after `offset`; the size if there is
  * none. */
 static uint64_t find_byte(struct seek *seek, uint64_t offset, bool want_data)
@@ -26,7 +46,8 @@ static uint64_t find_byte(struct seek *seek, uint64_t offset, bool want_data)
                    want_data) {
             return offset;
         } else {
-            offset += piece.length;
+            offset = MAX(offset + piece.length,
+                         want_data ? 0 : dense_size(seek->view));
         }
     }
     return seek->size;
@@ -88,6 +109,17 @@ int file_seek(struct file *file,
     return 0;
 }
 
+bool file_view_is_all(const struct file_view *view,
+                      uint64_t offset,
+                      uint64_t length)
+{
+    const struct file_attr *attr = &view->attr;
+
+    return offset == 0 && file_view_has_attr(view) &&
+           length >= MAX(attr->size, attr->preallocated_to) &&
+           pending_is_empty(view->active) && pending_is_empty(view->flushing);
+}
+
 int file_count_holes(struct file *file,
                      uint64_t offset,
                      uint64_t length,
@@ -98,6 +130,11 @@ int file_count_holes(struct file *file,
     LOCK_GUARD(seek.view->lock);
     seek.rc = file_view_load(seek.view, offset, 1);
     seek.size = MIN(file_view_size(seek.view), offset + length);
+    if (seek.rc == 0 && has_many_extents(seek.view) &&
+        file_view_is_all(seek.view, offset, length)) {
+        *ret_size = length - seek.view->attr.allocated;
+        return 0;
+    }
     while (offset < seek.size) {
         uint64_t data = find_byte(&seek, offset, true);
 

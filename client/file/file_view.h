@@ -166,3 +166,9 @@ bool file_view_admit_inline(struct file_view *view, bool is_urgent);
 /* For an fsync of `length` bytes that may go inline: whether an object is
  * faster. The lock is held. */
 bool file_view_prefers_object(struct file_view *view, size_t length);
+
+/* Whether the range includes all of the file and of its preallocation, and
+ * nothing is pending. The attributes then tell what it holds. */
+bool file_view_is_all(const struct file_view *view,
+                      uint64_t offset,
+                      uint64_t length);
