@@ -115,6 +115,10 @@ int file_count_reserved(struct file *file,
     if (!has_any(view)) {
         return 0;
     }
+    if (file_view_is_all(view, offset, length)) {
+        *ret_size = view->attr.reserved;
+        return 0;
+    }
     if (!file_view_has_attr(view) ||
         (view->attr.allocated > 0 && offset < view->attr.size &&
          file_view_count_reserved(view, offset, length) > 0)) {
