@@ -132,7 +132,7 @@ void file_locks_close(struct file_locks *locks,
     }
     while ((held = find_by_holder_locked(locks, ino, holder)) != nullptr) {
         held->holder = nullptr;
-        locks->n_unreleased++;
+        LIST_INSERT_HEAD(&locks->unreleased, held, unreleased_link);
         held_release_closed_locked(locks, held);
     }
     lost_locks_close_locked(locks, ino, 0, holder);
@@ -373,13 +373,12 @@ int file_locks_check(struct file_locks *locks,
 bool file_locks_any_held(struct file_locks *locks)
 {
     LOCK_GUARD(&locks->lock);
-    bool is_held = locks->held.n_entries > 0;
-
     HASH_TABLE_FOR_EACH (link, &locks->own) {
-        is_held |=
-            HASH_ENTRY(link, struct leased_file, link)->ranges != nullptr;
+        if (HASH_ENTRY(link, struct leased_file, link)->ranges != nullptr) {
+            return true;
+        }
     }
-    return is_held;
+    return locks->held.n_entries > 0;
 }
 
 int file_locks_new(const struct file_locks_config *config,

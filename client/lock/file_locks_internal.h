@@ -19,6 +19,7 @@
  * may hold at the shard through one holder. */
 struct held {
     struct hash_link link;
+    LIST_ENTRY(held) unreleased_link; /* if it has no holder */
     uint64_t ino SAVED_AS(ino);
     uint64_t owner;
     bool whole;
@@ -76,7 +77,7 @@ struct file_locks {
     pthread_cond_t changed; /* signaled on a release or a lease change */
     struct hash_table held SAVED_AS(held);  /* owned: struct held, by inode */
     struct hash_table own SAVED_AS(leased); /* owned: leased_file, by inode */
-    size_t n_unreleased REBUILT; /* entries of `held` with no holder */
+    LIST_HEAD(, held) unreleased REBUILT;   /* those of `held` with no holder */
     TAILQ_HEAD(, file_lock_wait) waits TRANSIENT; /* in order of arrival */
     /* Owned by the worker: places to give up. */
     Gabion__LockFile *abandoned SAVED_AS(place);

@@ -58,8 +58,9 @@ struct held *held_get_locked(struct file_locks *locks,
 void held_drop_locked(struct file_locks *locks, struct held *held)
 {
     if (!held->is_held && held->n_trying == 0 && !held->is_releasing) {
-        assert(held->holder != nullptr || locks->n_unreleased > 0);
-        locks->n_unreleased -= held->holder == nullptr;
+        if (held->holder == nullptr) {
+            LIST_REMOVE(held, unreleased_link);
+        }
         hash_table_remove(&locks->held, &held->link);
         free(held);
     }

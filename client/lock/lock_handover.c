@@ -12,8 +12,8 @@
 bool file_locks_are_settled(struct file_locks *locks)
 {
     LOCK_GUARD(&locks->lock);
-    return TAILQ_EMPTY(&locks->waits) &&
-           locks->n_unreleased + locks->n_abandoned == 0;
+    return TAILQ_EMPTY(&locks->waits) && LIST_EMPTY(&locks->unreleased) &&
+           locks->n_abandoned == 0;
 }
 
 static void save_held(const struct held *held, Gabion__SavedLockOwner *saved)
@@ -275,7 +275,7 @@ int file_locks_load_closed(struct file_locks *locks,
                                .whole = saved->lock[i]->held->whole,
                                .is_held = true };
         hash_table_insert(&locks->held, &held->link, hash_u64(held->ino));
-        locks->n_unreleased++;
+        LIST_INSERT_HEAD(&locks->unreleased, held, unreleased_link);
     }
     file_locks_record_locked(locks, saved->ino);
     return 0;

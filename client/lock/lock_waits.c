@@ -63,7 +63,7 @@ void lock_waits_wake_locked(struct file_locks *locks, uint64_t ino)
             worker_wake(&locks->retrier);
         }
     }
-    if (locks->n_unreleased > 0) {
+    if (!LIST_EMPTY(&locks->unreleased)) {
         worker_wake(&locks->retrier);
     }
     (void)pthread_cond_broadcast(&locks->changed);
@@ -232,15 +232,10 @@ static int64_t serve_waits_locked(struct file_locks *locks)
 static struct held *find_unreleased_locked(struct file_locks *locks)
 {
     int64_t now_ms = clock_mono_ms();
+    struct held *held;
 
-    if (locks->n_unreleased == 0) {
-        return nullptr;
-    }
-    HASH_TABLE_FOR_EACH (link, &locks->held) {
-        struct held *held = HASH_ENTRY(link, struct held, link);
-
-        if (held->holder == nullptr && held->is_held && !held->is_releasing &&
-            now_ms >= held->due_ms) {
+    LIST_FOREACH (held, &locks->unreleased, unreleased_link) {
+        if (held->is_held && !held->is_releasing && now_ms >= held->due_ms) {
             return held;
         }
     }
@@ -274,8 +269,8 @@ int64_t lock_waits_step(void *context)
     delay_ms = serve_waits_locked(locks);
     retry_releases_locked(locks);
     trim_ms = leased_locks_trim_locked(locks);
-    if (TAILQ_EMPTY(&locks->waits) &&
-        locks->n_unreleased + locks->n_abandoned == 0) {
+    if (TAILQ_EMPTY(&locks->waits) && LIST_EMPTY(&locks->unreleased) &&
+        locks->n_abandoned == 0) {
         delay_ms = trim_ms;
     }
     return delay_ms;
