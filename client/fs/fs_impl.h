@@ -426,6 +426,9 @@ MUST_CHECK int fs_remove_capability(struct client *client, struct inode *inode);
 /* Mark the pages stale if the file has changed. Errors: as fs_attr_get() */
 MUST_CHECK int fs_cache_revalidate(struct client *client, struct inode *inode);
 
+/* inode_pages_hooks.prefetch, whose context is the client. */
+void fs_cache_prefetch_attrs(void *context, uint64_t *inos, size_t n);
+
 /* If the cache may have a larger size than the file, lower it before `thread`
  * reads. Returns whether that is left to a reply with attributes. */
 bool fs_cache_lower_size(const struct client *client,

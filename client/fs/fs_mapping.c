@@ -2,6 +2,7 @@
 #include <semaphore.h>
 #include <stdlib.h>
 
+#include "common/sorted.h"
 #include "common/thread/process.h"
 
 #include "client/fs/fs_impl.h"
@@ -20,6 +21,30 @@ int fs_cache_revalidate(struct client *client, struct inode *inode)
         (void)fs_attr_is_in_cache(inode, &attr);
     }
     return rc;
+}
+
+/* After an error, each inode's own revalidation tries again. */
+void fs_cache_prefetch_attrs(void *context, uint64_t *inos, size_t n)
+{
+    struct client *client = context;
+    inode_stamp stamp = inode_table_now(client->inodes);
+    Gabion__AttrReply *reply;
+
+    SORT(inos, n, by_u64);
+    if (meta_client_get_attrs(client->meta, inos[0], inos + 1, n - 1, &reply) !=
+        0) {
+        return;
+    }
+    for (size_t i = 0; i <= reply->n_also; i++) {
+        const Gabion__Attr *attr = i == 0 ? reply->attr : reply->also[i - 1];
+        struct inode *inode = inode_find(client->inodes, attr->ino);
+
+        if (inode != nullptr) {
+            fs_attr_update(inode, stamp, attr, &(Gabion__Attr){ .ino = 0 });
+        }
+        inode_put(inode);
+    }
+    gabion__attr_reply__free_unpacked(reply, nullptr);
 }
 
 /* After an error all pages go, and the next access reports it. */
@@ -226,9 +251,5 @@ int fs_cache_list_stored(struct client *client,
                          uint64_t **ret_inos,
                          size_t *ret_n)
 {
-    *ret_inos = nullptr;
-    *ret_n = 0;
-    return inode_pages_may_any_be_mapped(client->inodes)
-               ? inode_pages_list_mapped(client->inodes, ret_inos, ret_n)
-               : 0;
+    return inode_pages_list_mapped(client->inodes, ret_inos, ret_n);
 }

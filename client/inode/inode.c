@@ -183,6 +183,7 @@ void inode_release_and_unlock(struct inode *inode, struct file *file)
         inode->refs == 0 && inode->lookups == 0 && inode->n_open == 0;
 
     inode_disown_removed_locked(inode);
+    inode_pages_rouse_locked(inode);
     inode_check_locked(inode);
     if (is_free) {
         assert(inode->n_owned_uses == 0);
@@ -350,6 +351,7 @@ void inode_set_attr_locked(struct inode *inode, const Gabion__Attr *attr)
     }
     inode->attr = attr_copy(attr);
     state_move(&inode_attr_machine, &inode->attr_state, ATTR_CURRENT);
+    inode_pages_rouse_locked(inode);
 }
 
 void inode_outdate_attr_locked(struct inode *inode)
@@ -357,6 +359,7 @@ void inode_outdate_attr_locked(struct inode *inode)
     if (inode->attr_state == ATTR_CURRENT) {
         state_move(&inode_attr_machine, &inode->attr_state, ATTR_OUTDATED);
     }
+    inode_pages_rouse_locked(inode);
 }
 
 bool inode_is_untouched_locked(const struct inode *inode,
@@ -375,8 +378,8 @@ bool inode_cache_attr(struct inode *inode,
         inode->attr_stamp > request_stamp) {
         return false;
     }
-    inode_set_attr_locked(inode, attr);
     inode->attr_stamp = request_stamp;
+    inode_set_attr_locked(inode, attr);
     if (attr->nlink > 0) {
         inode_note_named_locked(inode, request_stamp);
     }
@@ -429,6 +432,7 @@ static void begin_change(struct inode_table *table,
     inode->n_changing++;
     inode->n_committing += change->is_commit;
     inode->n_removing += change->is_removal;
+    inode_pages_rouse_locked(inode);
 }
 
 void inode_change_begin(struct inode_table *table,
@@ -486,8 +490,8 @@ void inode_change_end(struct inode_change *change, const Gabion__Attr *attr)
         inode_drop_xattrs_locked(inode);
     }
     if (attr != nullptr) {
-        inode_set_attr_locked(inode, attr);
         inode->attr_stamp = change->began;
+        inode_set_attr_locked(inode, attr);
         if (change->has_extents && !inode->was_written) {
             inode->was_written = true;
             inode_update_ledger_locked(inode);

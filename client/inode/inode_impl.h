@@ -27,6 +27,7 @@ struct pages_waiter;
 struct pages_worker;
 
 constexpr unsigned INODE_STORES_THREADS_MAX = 4;
+constexpr unsigned INODE_STORES_BUDGETS = 64;
 
 /* See inode_stores.h. It is reset when the last O_RDWR handle is closed. */
 struct inode_stores {
@@ -73,11 +74,14 @@ enum refresh_state {
 
 /* What the scanner does with an inode. Each of its lists holds a reference.
  *
- *     NONE <-> WATCHED <-> QUEUED */
+ *     NONE <-> WATCHED <-> QUEUED
+ *                 ^
+ *                 +-> RESTING */
 enum scan_state {
     SCAN_NONE,
     SCAN_WATCHED, /* each scan visits it */
     SCAN_QUEUED,  /* it is also waiting for a revalidation, or in one */
+    SCAN_RESTING, /* it needs no visit until inode_pages_rouse_locked() */
 };
 
 /* The turns of short READs: see inode_size.c.
@@ -94,6 +98,7 @@ enum turn_state {
 struct inode_pages {
     LIST_ENTRY(inode) watched_link;         /* unless SCAN_NONE */
     SLIST_ENTRY(inode) queued_link;         /* if SCAN_QUEUED */
+    LIST_ENTRY(inode) read_write_link;      /* if n_read_write > 0 */
     struct pages_waiter *waiters TRANSIENT; /* owned: for the next round */
     uint64_t version RECOVERED;     /* if is_cached: of the data, or `owned` */
     uint64_t marked_from REBUILT;   /* an offset, if is_marked */
@@ -137,6 +142,7 @@ struct inode_pages {
     state_id refresh TRANSIENT; /* enum refresh_state */
     state_id scan REBUILT;      /* enum scan_state */
     state_id turn TRANSIENT;    /* enum turn_state */
+    uint8_t cover REBUILT;      /* if SCAN_RESTING: see inode_scan.c */
 };
 
 static inline bool inode_pages_are_being_dropped(
@@ -144,6 +150,13 @@ static inline bool inode_pages_are_being_dropped(
 {
     return pages->refresh == REFRESH_DROPPING ||
            pages->refresh == REFRESH_DROPPING_TO_RAISE;
+}
+
+/* Whether the kernel may have pages that a mapping has changed. */
+static inline bool inode_pages_may_be_dirty(const struct inode_pages *pages)
+{
+    return pages->n_read_write > 0 &&
+           (pages->cached_end > 0 || inode_pages_are_being_dropped(pages));
 }
 
 /* See inode_name.h. */
@@ -307,7 +320,9 @@ struct inode_table {
     int64_t busy_since_ns HINT;     /* the ctime from which that applies */
     struct worker *watcher REBUILT; /* see inode_table_watch_recalls() */
     struct pages_worker *pages_worker REBUILT; /* owned, or NULL */
-    size_t n_read_write REBUILT; /* the sum of those of the inodes' pages */
+    LIST_HEAD(, inode) read_write REBUILT;     /* those with O_RDWR handles */
+    size_t n_read_write REBUILT;
+    int64_t next_check_ns[INODE_STORES_BUDGETS] HINT; /* see inode_stores.c */
 };
 
 /* inode.c -------------------------------------------------------------------
@@ -399,13 +414,19 @@ void inode_disown_removed_locked(struct inode *inode);
 /* The pages are good for this size. */
 void inode_size_raise_locked(struct inode_pages *pages, uint64_t size);
 
-/* inode_pages.c and inode_refresh.c -----------------------------------------
- */
+/* inode_pages.c, inode_refresh.c and inode_scan.c ------------------------- */
 
 /* Wait until any refresh has made progress. Returns false at `until_ms`. */
 bool inode_pages_wait_locked(struct inode *inode, int64_t until_ms);
 
 bool inode_pages_are_valid_locked(const struct inode *inode);
+
+/* Have the scanner visit a resting inode again, if it needs that. Call after a
+ * change of its attributes, its lease, its pages or its handles. */
+void inode_pages_rouse_locked(struct inode *inode);
+
+/* Likewise after a change that may have ended the leases of many inodes. */
+void inode_pages_rouse_all_locked(struct inode_table *table);
 
 /* Start to drop the listing of an open directory that is no longer owned. */
 void inode_pages_disowned_locked(struct inode *inode);
@@ -416,6 +437,9 @@ void inode_pages_changed_locked(struct inode *inode,
 
 /* inode_lease.c -------------------------------------------------------------
  */
+
+/* Whether the shard's term lasts. This counts as a use of it. */
+bool inode_table_is_in_term_locked(struct inode_table *table, uint32_t shard);
 
 /* Whether a shared lease requested at `request_stamp` is still valid. */
 bool inode_has_lease_locked(const struct inode *inode,

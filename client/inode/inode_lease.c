@@ -46,6 +46,7 @@ bool inode_table_set_shard(struct inode_table *table,
     if (is_change) {
         table->shards[slot] = (uint8_t)shard;
         table->terms[shard].recalled = ++table->clock;
+        inode_pages_rouse_all_locked(table);
     }
     return is_change;
 }
@@ -65,6 +66,14 @@ static void use_term_locked(struct inode_term *term)
         worker_wake(term->waiter);
         term->waiter = nullptr;
     }
+}
+
+bool inode_table_is_in_term_locked(struct inode_table *table, uint32_t shard)
+{
+    struct inode_term *term = &table->terms[shard];
+
+    use_term_locked(term);
+    return term->used_ms < term->until_ms;
 }
 
 void inode_table_use_term(struct inode_table *table, uint32_t shard)
@@ -93,10 +102,10 @@ static bool is_in_term_locked(struct inode_table *table,
                               uint64_t ino,
                               inode_stamp request_stamp)
 {
-    struct inode_term *term = &table->terms[table->shards[ino_slot(ino)]];
+    uint32_t shard = table->shards[ino_slot(ino)];
 
-    use_term_locked(term);
-    return term->recalled <= request_stamp && term->used_ms < term->until_ms;
+    return inode_table_is_in_term_locked(table, shard) &&
+           table->terms[shard].recalled <= request_stamp;
 }
 
 bool inode_has_lease_locked(const struct inode *inode,
@@ -356,6 +365,7 @@ void inode_recall(struct inode_table *table, uint64_t ino)
         const bool is_first = now_ms >= inode->contended_until_ms;
 
         inode->recalled = ++table->clock;
+        inode_pages_rouse_locked(inode);
         inode_drop_xattrs_locked(inode);
         inode->contended_until_ms = now_ms + CONTENDED_MS;
         inode->no_names_until_ms =
@@ -472,6 +482,7 @@ void inode_recall_all(struct inode_table *table, uint32_t shard)
 
     (void)pthread_mutex_lock(&table->lock);
     term->recalled = ++table->clock;
+    inode_pages_rouse_all_locked(table);
     for (size_t i = 0; i < hash_table_n_buckets(&table->inodes);) {
         uint64_t ino = recall_next_locked(hash_table_bucket(&table->inodes, i),
                                           term, &names_until_ms);

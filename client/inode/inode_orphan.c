@@ -95,7 +95,8 @@ static bool must_hold_locked(struct inode *inode, bool is_pruned)
 
 bool inode_orphaned(struct inode_table *table, uint64_t ino)
 {
-    bool is_pruned = inode_info_of(table, ino).is_referenced &&
+    const struct inode_info info = inode_info_of(table, ino);
+    bool is_pruned = info.is_referenced && info.n_open == 0 &&
                      inode_prune_from_kernel(table, &ino, 1);
     LOCK_GUARD(&table->lock);
     struct inode *inode = inode_find_locked(table, ino);

@@ -130,6 +130,7 @@ void inode_disown_all(struct inode_table *table)
 {
     LOCK_GUARD(&table->lock);
     table->own_epoch++;
+    inode_pages_rouse_all_locked(table);
 }
 
 void inode_table_extend_ownership(struct inode_table *table, int64_t until_ms)

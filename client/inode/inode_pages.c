@@ -11,9 +11,6 @@
 
 #include "client/inode/inode_pages_impl.h"
 
-/* See inode_pages_are_being_written(). */
-constexpr int WRITING_MS = 1000;
-
 bool inode_pages_are_valid_locked(const struct inode *inode)
 {
     const struct inode_pages *pages = &inode->pages;
@@ -51,8 +48,11 @@ void inode_pages_open(struct inode *inode, int flags)
         inode->pages.polled_ms = clock_mono_ms();
     }
     inode->pages.n_users += (flags & O_NOATIME) == 0;
-    inode->pages.n_read_write += is_read_write;
-    inode->table->n_read_write += is_read_write;
+    if (is_read_write && inode->pages.n_read_write++ == 0) {
+        LIST_INSERT_HEAD(&inode->table->read_write, inode,
+                         pages.read_write_link);
+        inode->table->n_read_write++;
+    }
     inode_pages_watch_locked(inode);
 }
 
@@ -64,8 +64,10 @@ void inode_pages_close(struct inode *inode, int flags)
     assert(!is_read_write || inode->pages.n_read_write > 0);
     assert((flags & O_NOATIME) != 0 || inode->pages.n_users > 0);
     inode->pages.n_users -= (flags & O_NOATIME) == 0;
-    inode->pages.n_read_write -= is_read_write;
-    inode->table->n_read_write -= is_read_write;
+    if (is_read_write && --inode->pages.n_read_write == 0) {
+        LIST_REMOVE(inode, pages.read_write_link);
+        inode->table->n_read_write--;
+    }
     if (inode->pages.n_read_write == 0) {
         inode->pages.stores = (struct inode_stores){ .n_threads = 0 };
     }
@@ -85,6 +87,7 @@ bool inode_pages_open_listing(struct inode *inode, bool *ret_is_valid)
         inode->pages.is_cached && inode_pages_are_valid_locked(inode);
     inode->pages.is_cached = inode_is_owned_locked(inode);
     inode->pages.version = inode->owned;
+    inode_pages_rouse_locked(inode);
     return inode->pages.is_cached;
 }
 
@@ -103,7 +106,7 @@ void inode_pages_note_write(struct inode *inode)
 bool inode_pages_are_being_written(struct inode *inode)
 {
     LOCK_GUARD(&inode->table->lock);
-    return clock_mono_ms() - inode->pages.written_ms < WRITING_MS;
+    return clock_mono_ms() - inode->pages.written_ms < PAGES_WRITING_MS;
 }
 
 bool inode_pages_has_listing(struct inode *inode)
@@ -160,7 +163,7 @@ bool inode_pages_check(struct inode *inode, uint64_t data_version)
 void inode_pages_mark_stale(struct inode *inode, uint64_t offset)
 {
     LOCK_GUARD(&inode->table->lock);
-    mark_locked(&inode->pages, offset);
+    mark_locked(inode, offset);
 }
 
 bool inode_pages_may_be_mapped(struct inode *inode)
@@ -181,7 +184,7 @@ bool inode_pages_mark_mapped(struct inode *inode)
     bool may_be_mapped = inode->pages.n_read_write > 0;
 
     if (may_be_mapped) {
-        mark_locked(&inode->pages, 0);
+        mark_locked(inode, 0);
     }
     return may_be_mapped;
 }
@@ -190,13 +193,13 @@ int inode_pages_list_mapped(struct inode_table *table,
                             uint64_t **ret_inos,
                             size_t *ret_n)
 {
+    const struct inode *inode;
+
     *ret_inos = nullptr;
     *ret_n = 0;
     LOCK_GUARD(&table->lock);
-    HASH_TABLE_FOR_EACH (link, &table->inodes) {
-        const struct inode *inode = HASH_ENTRY(link, struct inode, link);
-
-        if (inode->pages.n_read_write == 0) {
+    LIST_FOREACH (inode, &table->read_write, pages.read_write_link) {
+        if (!inode_pages_may_be_dirty(&inode->pages)) {
             continue;
         }
         if (ARRAY_GROW(ret_inos, *ret_n) != 0) {

@@ -11,7 +11,8 @@
  *
  * Mappings, splice(2) and its relatives send no such request. For their sake a
  * scanner visits the files that are open for reading, revalidates those whose
- * lease has ended, for whatever reason, and refreshes them.
+ * lease has ended, for whatever reason, and refreshes them. A file with a lease
+ * and valid pages costs it nothing.
  *
  * The pages of a directory hold its listing, which is valid for as long as the
  * mount owns the directory. The kernel itself notices the mount's own changes.
@@ -44,6 +45,9 @@ struct inode_pages_hooks {
     /* Refresh the inode's attributes from its shard. Errors: -ENOENT the inode
      * no longer exists; any other is retried. */
     int (*revalidate)(void *context, struct inode *inode);
+    /* Try to refresh the attributes of many inodes of one shard at once, before
+     * each is revalidated. It may change the array, and may be NULL. */
+    void (*prefetch)(void *context, uint64_t *inos, size_t n);
     void *context REBUILT; /* borrowed until inode_pages_join() */
 };
 

@@ -1,9 +1,12 @@
-/* Private to inode_pages.c, inode_refresh.c and inode_size.c. */
+/* Private to inode_pages.c, inode_refresh.c, inode_scan.c and inode_size.c. */
 #pragma once
 
 #include <sys/stat.h>
 
 #include "client/inode/inode_impl.h"
+
+/* See inode_pages_are_being_written(). */
+constexpr int PAGES_WRITING_MS = 1000;
 
 /* Have the scanner visit the inode for as long as it is in use. */
 void inode_pages_watch_locked(struct inode *inode);
@@ -36,12 +39,15 @@ static inline bool is_in_use_locked(const struct inode *inode)
     return inode->pages.is_cached || inode->pages.is_readable;
 }
 
-static inline void mark_locked(struct inode_pages *pages, uint64_t offset)
+static inline void mark_locked(struct inode *inode, uint64_t offset)
 {
+    struct inode_pages *pages = &inode->pages;
+
     if (offset < pages->cached_end &&
         (!pages->is_marked || offset < pages->marked_from)) {
         pages->is_marked = true;
         pages->marked_from = offset;
+        inode_pages_rouse_locked(inode);
     }
 }
 
@@ -49,7 +55,7 @@ static inline void mark_locked(struct inode_pages *pages, uint64_t offset)
 static inline void check_locked(struct inode *inode, uint64_t data_version)
 {
     if (data_version > inode->attr.data_version) {
-        mark_locked(&inode->pages, 0);
+        mark_locked(inode, 0);
     }
 }
 

@@ -10,51 +10,26 @@
  * it. If the file has shrunk, the next read lowers the size
  * (fusefs/ops/shrink.h).
  *
- * For a mapping, scan() takes the place of the GETATTR. visit_locked() queues
- * an inode without a lease for revalidate_locked(), which starts the same
- * thread.
+ * For a mapping, the scanner (inode_scan.c) takes the place of the GETATTR.
  *
  * What can go wrong:
  *
  * - The file changes again during a refresh. A waiter that arrives meanwhile is
  *   left for the thread's next round, which checks the pages again.
  * - The kernel blocks the invalidation. Only this inode's waiters are delayed.
- * - The shard is unreachable. A mapping keeps its pages, and the revalidation
- *   is repeated after RETRY_MS. It is not repeated for a file that is gone.
  * - There is no memory or no thread for a waiter. It is called at once, so its
  *   read may see old data. The pages still count as stale, and the scanner or
  *   the next request refreshes them. */
 #include <assert.h>
-#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "cluster/meta/ino.h"
-#include "common/array.h"
 #include "common/clock.h"
-#include "common/object/policy.h"
-#include "common/thread/worker.h"
 
-#include "client/inode/inode_pages.h"
-#include "client/inode/inode_pages_impl.h"
-
-constexpr int SCAN_MS = 50;
-
-/* The pause after a revalidation that has failed or has brought no lease. */
-constexpr int RETRY_MS = 500;
-
-/* A query interrupts a writer on another mount. If no page is cached, it is
- * needed only for the size, and is made this rarely. */
-constexpr int POLL_MS = 1000;
-
-/* How many scans leave stale pages alone: see is_due_locked(). */
-constexpr unsigned SCANS_READING = 20;
-
-/* The kernel repeats a refused READ within this time. */
-constexpr int REPEAT_MS = 500;
+#include "client/inode/inode_pages_worker.h"
 
 /* See inode_pages_drop_last(). */
 constexpr int LAST_PAGE_MS = 100;
@@ -63,25 +38,6 @@ struct pages_waiter {
     struct pages_waiter *next TRANSIENT;
     void (*done)(const void *argument);
     max_align_t argument[] TRANSIENT;
-};
-
-/* Revalidations at one shard, so that an unreachable shard delays no other. */
-struct pages_queue {
-    struct inode_table *table TRANSIENT;  /* borrowed */
-    SLIST_HEAD(, inode) inodes TRANSIENT; /* counted */
-    struct worker worker;                 /* started on first use */
-    bool has_thread TRANSIENT;
-};
-
-/* Guarded by the table's lock, but for `hooks` and `scanner`. */
-struct pages_worker {
-    struct inode_pages_hooks hooks REBUILT;
-    struct worker scanner;
-    pthread_cond_t changed;             /* a thread has made progress */
-    LIST_HEAD(, inode) watched REBUILT; /* counted; only scan() removes */
-    unsigned n_invalidating REBUILT;
-    bool is_stopped REBUILT;
-    struct pages_queue queues[SHARDS_MAX] REBUILT;
 };
 
 static const struct state_machine refresh_machine = {
@@ -107,20 +63,6 @@ static const struct state_machine refresh_machine = {
     },
 };
 
-static const struct state_machine scan_machine = {
-    .name = "scan",
-    .states = {
-        [SCAN_NONE] = { "none", STATE_BIT(SCAN_WATCHED) },
-        [SCAN_WATCHED] = {
-            "watched",
-            STATE_BIT(SCAN_NONE) | STATE_BIT(SCAN_QUEUED),
-        },
-        [SCAN_QUEUED] = { "queued", STATE_BIT(SCAN_WATCHED) },
-    },
-};
-
-/* ---------------------------------------------------------------- watching */
-
 bool inode_pages_wait_locked(struct inode *inode, int64_t until_ms)
 {
     return clock_cond_wait(&inode->table->pages_worker->changed,
@@ -132,98 +74,6 @@ void inode_pages_wake_locked(struct inode *inode)
     if (inode->table->pages_worker != nullptr) {
         (void)pthread_cond_broadcast(&inode->table->pages_worker->changed);
     }
-}
-
-static struct pages_worker *running_locked(const struct inode_table *table)
-{
-    struct pages_worker *worker = table->pages_worker;
-
-    return worker != nullptr && !worker->is_stopped ? worker : nullptr;
-}
-
-static bool is_tiered_locked(const struct inode *inode)
-{
-    return inode->n_open > 0 && S_ISREG(inode->attr.mode) &&
-           policy_has_tiers(inode->attr.policy);
-}
-
-/* A file with tiers is watched for inode_pages_list_tiered(). */
-static bool must_watch_locked(const struct inode *inode)
-{
-    return is_in_use_locked(inode) || is_tiered_locked(inode);
-}
-
-void inode_pages_watch_locked(struct inode *inode)
-{
-    struct pages_worker *worker = running_locked(inode->table);
-
-    if (worker == nullptr || inode->pages.scan != SCAN_NONE ||
-        !must_watch_locked(inode)) {
-        return;
-    }
-    if (LIST_EMPTY(&worker->watched)) {
-        worker_wake(&worker->scanner);
-    }
-    inode->refs++;
-    state_move(&scan_machine, &inode->pages.scan, SCAN_WATCHED);
-    LIST_INSERT_HEAD(&worker->watched, inode, pages.watched_link);
-}
-
-void inode_pages_watch(struct inode *inode)
-{
-    LOCK_GUARD(&inode->table->lock);
-    inode_pages_watch_locked(inode);
-}
-
-size_t inode_pages_list_doubtful(const struct inode *except,
-                                 uint64_t **ret_inos)
-{
-    LOCK_GUARD(&except->table->lock);
-    const struct pages_worker *worker = running_locked(except->table);
-    struct inode *inode =
-        worker != nullptr ? LIST_FIRST(&worker->watched) : nullptr;
-    size_t n = 0;
-
-    *ret_inos = nullptr;
-    for (; inode != nullptr; inode = LIST_NEXT(inode, pages.watched_link)) {
-        if (inode != except &&
-            (!inode_pages_are_valid_locked(inode) ||
-             !is_leased_locked(inode)) &&
-            ARRAY_GROW(ret_inos, n) == 0) {
-            (*ret_inos)[n++] = inode->ino;
-        }
-    }
-    return n;
-}
-
-size_t inode_pages_list_tiered(struct inode_table *table, uint64_t **ret_inos)
-{
-    LOCK_GUARD(&table->lock);
-    const struct pages_worker *worker = running_locked(table);
-    struct inode *inode =
-        worker != nullptr ? LIST_FIRST(&worker->watched) : nullptr;
-    size_t n = 0;
-
-    *ret_inos = nullptr;
-    for (; inode != nullptr; inode = LIST_NEXT(inode, pages.watched_link)) {
-        if (is_tiered_locked(inode) && ARRAY_GROW(ret_inos, n) == 0) {
-            (*ret_inos)[n++] = inode->ino;
-        }
-    }
-    return n;
-}
-
-/* ----------------------------------------------------------------- refresh */
-
-/* Drop a reference. The lock is released meanwhile. */
-static void put_locked(struct inode *inode)
-{
-    struct inode_table *table = inode->table;
-
-    assert(inode->refs > 0);
-    inode->refs--;
-    inode_release_and_unlock(inode, nullptr);
-    (void)pthread_mutex_lock(&table->lock);
 }
 
 /* The record of the pages is reset first: a READ that began earlier has its
@@ -303,7 +153,7 @@ static void refresh_locked(struct inode *inode)
     }
     if (attr.size > pages->kernel_size) {
         check_locked(inode, attr.data_version);
-        mark_locked(pages, pages->kernel_size);
+        mark_locked(inode, pages->kernel_size);
     }
     if (is_stale_locked(inode)) {
         invalidate_locked(inode);
@@ -376,13 +226,13 @@ static void *run_refreshes(void *argument)
     return nullptr;
 }
 
-/* Returns whether a thread serves the inode's waiters. */
-static bool start_refresh_locked(struct inode *inode)
+bool inode_pages_start_refresh_locked(struct inode *inode)
 {
     if (inode->pages.refresh == REFRESH_NONE &&
         start_thread_locked(inode, run_refreshes)) {
         assert(inode->pages.waiters == nullptr);
         state_move(&refresh_machine, &inode->pages.refresh, REFRESH_READY);
+        inode_pages_rouse_locked(inode);
     }
     return running_locked(inode->table) != nullptr &&
            inode->pages.refresh != REFRESH_NONE;
@@ -395,7 +245,7 @@ void inode_pages_disowned_locked(struct inode *inode)
 {
     if (S_ISDIR(inode->attr.mode) && inode->n_open > 0 &&
         inode->pages.is_cached) {
-        (void)start_refresh_locked(inode);
+        (void)inode_pages_start_refresh_locked(inode);
     }
 }
 
@@ -407,7 +257,8 @@ void inode_pages_sync(struct inode *inode,
     struct pages_waiter *waiter = nullptr;
 
     (void)pthread_mutex_lock(&inode->table->lock);
-    if (!inode_pages_are_valid_locked(inode) && start_refresh_locked(inode)) {
+    if (!inode_pages_are_valid_locked(inode) &&
+        inode_pages_start_refresh_locked(inode)) {
         waiter = malloc(sizeof *waiter + size);
     }
     if (waiter != nullptr) {
@@ -493,213 +344,4 @@ void inode_pages_drop_last(struct inode *inode, bool has_other_writers)
         pages->n_awaited++;
         await_locked(inode, clock_mono_ms() + LAST_PAGE_MS);
     }
-}
-
-/* ------------------------------------------------------------ revalidation */
-
-/* Whether the scanner may start a refresh. It leaves that to a GETATTR that is
- * in progress. For up to SCANS_READING scans, it also waits until no READ is in
- * progress or about to be repeated, for two reasons:
- *
- * - A thread that waits for the page of a READ cannot be killed
- *   (fusefs/process/guard.h).
- * - An invalidation keeps a short READ from lowering the size (inode_size.c).
- *
- * After a crash, the kernel may have a READ that this process has yet to see.
- */
-static bool is_due_locked(const struct inode_pages *pages)
-{
-    bool may_be_read =
-        pages->refused_end != 0 || pages->kernel_size == UINT64_MAX;
-    bool is_quiet =
-        pages->n_reading == 0 &&
-        (!may_be_read || clock_mono_ms() >= pages->refused_ms + REPEAT_MS);
-
-    return pages->n_getattrs == 0 &&
-           (is_quiet || pages->n_scans_stale > SCANS_READING);
-}
-
-/* A pending truncation may hide the size, so each version is tried once. */
-static void refresh_if_due_locked(struct inode *inode)
-{
-    struct inode_pages *pages = &inode->pages;
-
-    if (pages->is_readable && inode->attr.size > pages->sure_size &&
-        pages->scanned_version != inode->attr.data_version) {
-        pages->scanned_version = inode->attr.data_version;
-        pages->is_short = true;
-    }
-    if (is_stale_locked(inode) || pages->is_short) {
-        pages->n_scans_stale++;
-        if (is_due_locked(pages)) {
-            (void)start_refresh_locked(inode);
-        }
-    }
-}
-
-/* The lock is released meanwhile. */
-static void revalidate_locked(struct inode *inode)
-{
-    const struct inode_pages_hooks *hooks = &inode->table->pages_worker->hooks;
-    int rc;
-
-    (void)pthread_mutex_unlock(&inode->table->lock);
-    rc = hooks->revalidate(hooks->context, inode);
-    (void)pthread_mutex_lock(&inode->table->lock);
-    inode->pages.polled_ms = clock_mono_ms();
-    if (rc == -ENOENT) {
-        inode->pages.retry_ms = INT64_MAX;
-    } else if (!inode_is_fresh_locked(inode)) {
-        inode->pages.retry_ms = inode->pages.polled_ms + RETRY_MS;
-    }
-    refresh_if_due_locked(inode);
-}
-
-/* A worker_step. After inode_pages_stop() it only drops the references. */
-static int64_t drain_queue(void *context)
-{
-    struct pages_queue *queue = context;
-    struct inode_table *table = queue->table;
-
-    LOCK_GUARD(&table->lock);
-    while (!SLIST_EMPTY(&queue->inodes)) {
-        struct inode *inode = SLIST_FIRST(&queue->inodes);
-
-        SLIST_REMOVE_HEAD(&queue->inodes, pages.queued_link);
-        if (running_locked(table) != nullptr && inode->n_open > 0) {
-            revalidate_locked(inode);
-        }
-        state_move(&scan_machine, &inode->pages.scan, SCAN_WATCHED);
-        put_locked(inode);
-    }
-    return WORKER_NO_TIMER;
-}
-
-static void start_revalidation_locked(struct inode *inode)
-{
-    struct inode_table *table = inode->table;
-    struct pages_queue *queue =
-        &table->pages_worker->queues[table->shards[ino_slot(inode->ino)]];
-
-    assert(running_locked(table) != nullptr);
-    if (!queue->has_thread) {
-        queue->has_thread = worker_start(&queue->worker, "revalidate",
-                                         drain_queue, queue, 0) == 0;
-    }
-    if (queue->has_thread) {
-        inode->refs++;
-        state_move(&scan_machine, &inode->pages.scan, SCAN_QUEUED);
-        SLIST_INSERT_HEAD(&queue->inodes, inode, pages.queued_link);
-        worker_wake(&queue->worker);
-    }
-}
-
-/* ----------------------------------------------------------------- scanner */
-
-static void visit_locked(struct inode *inode)
-{
-    const struct inode_pages *pages = &inode->pages;
-    int64_t now_ms = clock_mono_ms();
-
-    if (!is_leased_locked(inode) && pages->scan == SCAN_WATCHED &&
-        now_ms >= pages->retry_ms &&
-        (pages->is_cached || now_ms >= pages->polled_ms + POLL_MS)) {
-        start_revalidation_locked(inode);
-    }
-    refresh_if_due_locked(inode);
-}
-
-/* A worker_step. The lock is released after each inode. */
-static int64_t scan(void *context)
-{
-    struct inode_table *table = context;
-    LOCK_GUARD(&table->lock);
-    struct inode *next = LIST_FIRST(&table->pages_worker->watched);
-
-    while (next != nullptr) {
-        struct inode *inode = next;
-        struct inode_pages *pages = &inode->pages;
-        bool is_wanted;
-
-        next = LIST_NEXT(inode, pages.watched_link);
-        pages->is_readable = pages->is_readable && inode->n_open > 0;
-        is_wanted =
-            inode->n_open > 0 && running_locked(table) != nullptr &&
-            (must_watch_locked(inode) || inode_pages_are_being_dropped(pages));
-        if (is_wanted || pages->scan == SCAN_QUEUED) {
-            inode->refs++;
-        } else {
-            state_move(&scan_machine, &pages->scan, SCAN_NONE);
-            LIST_REMOVE(inode, pages.watched_link);
-        }
-        if (is_wanted && is_in_use_locked(inode)) {
-            visit_locked(inode);
-        }
-        put_locked(inode);
-    }
-    return LIST_EMPTY(&table->pages_worker->watched) ? WORKER_NO_TIMER
-                                                     : SCAN_MS;
-}
-
-/* -------------------------------------------------------------------- life */
-
-static void free_worker(struct inode_table *table)
-{
-    assert(LIST_EMPTY(&table->pages_worker->watched));
-    assert(table->pages_worker->n_invalidating == 0);
-    (void)pthread_cond_destroy(&table->pages_worker->changed);
-    free(table->pages_worker);
-    table->pages_worker = nullptr;
-}
-
-int inode_pages_start(struct inode_table *table,
-                      const struct inode_pages_hooks *hooks)
-{
-    struct pages_worker *worker = calloc(1, sizeof *worker);
-    int rc;
-
-    if (worker == nullptr) {
-        return -ENOMEM;
-    }
-    worker->hooks = *hooks;
-    clock_cond_init(&worker->changed);
-    for (size_t i = 0; i < SHARDS_MAX; i++) {
-        worker->queues[i].table = table;
-    }
-    LOCK_GUARD(&table->lock);
-    table->pages_worker = worker;
-    rc = worker_start(&worker->scanner, "page-scan", scan, table, SCAN_MS);
-    if (rc != 0) {
-        free_worker(table);
-    }
-    return rc;
-}
-
-void inode_pages_stop(struct inode_table *table)
-{
-    LOCK_GUARD(&table->lock);
-    struct pages_worker *worker = table->pages_worker;
-
-    if (worker != nullptr) {
-        worker->is_stopped = true;
-        while (worker->n_invalidating > 0) {
-            (void)pthread_cond_wait(&worker->changed, &table->lock);
-        }
-    }
-}
-
-void inode_pages_join(struct inode_table *table)
-{
-    if (table == nullptr || table->pages_worker == nullptr) {
-        return;
-    }
-    inode_pages_stop(table);
-    worker_stop(&table->pages_worker->scanner);
-    for (size_t i = 0; i < SHARDS_MAX; i++) {
-        worker_stop(&table->pages_worker->queues[i].worker);
-        (void)drain_queue(&table->pages_worker->queues[i]);
-    }
-    (void)scan(table); /* drops the references to the watched inodes */
-    LOCK_GUARD(&table->lock);
-    free_worker(table);
 }

@@ -90,6 +90,7 @@ static void cut_locked(struct inode *inode, uint64_t size)
     }
     pages->kernel_size = size;
     pages->sure_size = MIN(pages->sure_size, size);
+    inode_pages_rouse_locked(inode);
     if (pages->raised_size > size) {
         pages->raised_size = size;
         while (pages->refresh == REFRESH_RAISING &&
@@ -132,6 +133,7 @@ uint64_t inode_size_export(struct inode *inode, uint64_t size, uint32_t stamp)
         pages->sure_size = MIN(pages->sure_size, size);
     }
     pages->was_exported = true;
+    inode_pages_rouse_locked(inode);
     assert(pages->sure_size <= pages->kernel_size);
     (void)pthread_mutex_unlock(&inode->table->lock);
     if (must_overtake) {
@@ -283,7 +285,7 @@ void inode_size_end_turn(struct inode *inode)
     (void)pthread_mutex_lock(&inode->table->lock);
     assert(pages->turn == TURN_TAKEN || pages->turn == TURN_LAST);
     if (is_crossed_locked(pages, pages->turn_ms)) {
-        mark_locked(pages, pages->lowest_end);
+        mark_locked(inode, pages->lowest_end);
     } else {
         pages->longest_size = MIN(pages->longest_size, pages->lowest_end);
     }
@@ -319,6 +321,7 @@ bool inode_size_require(struct inode *inode, uint64_t size)
     bool is_short = inode->n_open > 0 && size > inode->pages.sure_size;
 
     inode->pages.is_short |= is_short;
+    inode_pages_rouse_locked(inode);
     return is_short;
 }
 

@@ -16,6 +16,12 @@ constexpr unsigned FREE_CHECKS = 64;
 constexpr int CHECK_SHARE = 100;
 constexpr int64_t MAPPED_NS = 1000000000;
 
+/* A check reads all mappings and descriptors of a process. While more than
+ * FEW_FILES are open with O_RDWR, the same share therefore limits a thread's
+ * checks of all its files, the free ones included, averaged over this time. */
+constexpr unsigned FEW_FILES = 256;
+constexpr int64_t CHECK_BURST_NS = 30000000000;
+
 /* A copy of a sparse file seeks for each hole. It spends at most 1/SEARCH_SHARE
  * of its time on searching all processes for mappings, averaged over
  * SEARCH_BURST_NS. The first searches are free, because on an overloaded
@@ -24,10 +30,33 @@ constexpr unsigned FREE_SEARCHES = 16;
 constexpr int SEARCH_SHARE = 10;
 constexpr int64_t SEARCH_BURST_NS = 5000000000;
 
-static bool are_possible_locked(const struct inode_pages *pages)
+/* The budgets are shared by the threads with one hash. */
+static int64_t *budget_locked(const struct inode *inode, uint32_t thread)
 {
-    return pages->n_read_write > 0 &&
-           (pages->cached_end > 0 || inode_pages_are_being_dropped(pages));
+    return &inode->table
+                ->next_check_ns[hash_u64(thread) % INODE_STORES_BUDGETS];
+}
+
+static bool has_budget_locked(const struct inode *inode, uint32_t thread)
+{
+    return inode->table->n_read_write <= FEW_FILES ||
+           clock_mono_ns() >= *budget_locked(inode, thread);
+}
+
+/* Charge the time since `began_ns` to the thread. */
+static void charge_locked(const struct inode *inode,
+                          uint32_t thread,
+                          int64_t began_ns)
+{
+    int64_t *next_ns = budget_locked(inode, thread);
+    int64_t now_ns = clock_mono_ns();
+
+    if (inode->table->n_read_write <= FEW_FILES) {
+        return;
+    }
+    *next_ns = MIN(MAX(*next_ns, began_ns - CHECK_BURST_NS) +
+                       CHECK_SHARE * (now_ns - began_ns),
+                   now_ns + CHECK_BURST_NS);
 }
 
 static bool has_thread(const struct inode_stores *stores, uint32_t thread)
@@ -57,7 +86,7 @@ void inode_stores_note_thread(struct inode *inode, uint32_t thread)
 bool inode_stores_are_possible(struct inode *inode)
 {
     LOCK_GUARD(&inode->table->lock);
-    return are_possible_locked(&inode->pages);
+    return inode_pages_may_be_dirty(&inode->pages);
 }
 
 void inode_stores_note_open(struct inode *inode)
@@ -70,7 +99,8 @@ void inode_stores_note_open(struct inode *inode)
 bool inode_stores_were_likely(struct inode *inode)
 {
     LOCK_GUARD(&inode->table->lock);
-    return are_possible_locked(&inode->pages) && inode->pages.stores.is_mapped;
+    return inode_pages_may_be_dirty(&inode->pages) &&
+           inode->pages.stores.is_mapped;
 }
 
 /* A child inherits descriptors and mappings without a request. */
@@ -103,20 +133,25 @@ bool inode_stores_are_likely(struct inode *inode,
     struct inode_stores *stores = &inode->pages.stores;
     int64_t began_ns = clock_mono_ns();
     struct inode_stores copy;
-    bool is_possible;
+    bool is_due;
 
     (void)pthread_mutex_lock(&inode->table->lock);
-    is_possible = are_possible_locked(&inode->pages);
     copy = *stores;
+    is_due =
+        inode_pages_may_be_dirty(&inode->pages) &&
+        (!has_thread(&copy, thread) ||
+         ((copy.n_checks < FREE_CHECKS || began_ns >= copy.next_check_ns) &&
+          has_budget_locked(inode, thread)));
     (void)pthread_mutex_unlock(&inode->table->lock);
-    if (!is_possible ||
-        (copy.n_checks == FREE_CHECKS && began_ns < copy.next_check_ns &&
-         has_thread(&copy, thread))) {
+    if (!is_due) {
         return false;
     }
     copy.is_mapped = is_mapped(&copy, st_ino);
     LOCK_GUARD(&inode->table->lock);
     stores->is_mapped = copy.is_mapped;
+    if (has_thread(&copy, thread)) {
+        charge_locked(inode, thread, began_ns);
+    }
     stores->n_checks +=
         stores->n_checks < FREE_CHECKS && has_thread(&copy, thread);
     stores->next_check_ns =
@@ -166,6 +201,7 @@ bool inode_stores_may_be_direct(struct inode *inode,
     }
     process_set_free(&users);
     LOCK_GUARD(&inode->table->lock);
+    charge_locked(inode, copy.threads[0], began_ns);
     if (inode->pages.n_read_write > 0) {
         stores->may_be_direct |= copy.may_be_direct;
         stores->next_search_ns = copy.next_search_ns;
@@ -220,6 +256,12 @@ static bool has_only_new_times(struct inode *inode, const Gabion__Attr *attr)
     return pages->stores.has_new_times;
 }
 
+static bool has_budget(const struct inode *inode)
+{
+    LOCK_GUARD(&inode->table->lock);
+    return has_budget_locked(inode, inode->pages.stores.threads[0]);
+}
+
 /* The kernel discards the attributes of a request that an invalidation has
  * overtaken (fuse_change_attributes()). stat(2) still returns them. */
 void inode_stores_protect_pages(struct inode *inode,
@@ -230,7 +272,8 @@ void inode_stores_protect_pages(struct inode *inode,
     if (!has_only_new_times(inode, attr)) {
         return;
     }
-    if (inode_stores_may_be_direct(inode, st_dev, st_ino)) {
+    if (!has_budget(inode) ||
+        inode_stores_may_be_direct(inode, st_dev, st_ino)) {
         inode_overtake_kernel_attr(inode->table, inode->ino);
         return;
     }

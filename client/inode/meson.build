@@ -15,6 +15,7 @@ client_sources += files(
   'inode_pages.c',
   'inode_refresh.c',
   'inode_program.c',
+  'inode_scan.c',
   'inode_size.c',
   'inode_state.c',
   'inode_stores.c',

@@ -3,7 +3,9 @@
 #include <fcntl.h>
 #include <semaphore.h>
 #include <stdatomic.h>
+#include <stdlib.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include <check.h>
 
@@ -11,11 +13,12 @@
 #include "tests/run_suite.h"
 
 #include "client/inode/inode_handover.h"
-#include "client/inode/inode_pages.h"
+#include "client/inode/inode_pages_worker.h"
 #include "client/inode/inode_size.h"
 
 constexpr unsigned INO = 7;
 constexpr unsigned FILE_SIZE = 10000;
+constexpr unsigned MANY = 2000;
 
 static struct inode_table *table;
 static struct inode *inode;
@@ -33,6 +36,8 @@ static sem_t invalidated;
 static sem_t blocked;
 static sem_t unblocked;
 static sem_t replied;
+static _Atomic unsigned n_queries;
+static _Atomic unsigned n_revalidated;
 
 static Gabion__Attr attr_of(const struct inode *of, uint64_t version)
 {
@@ -94,8 +99,22 @@ static uint64_t export_size(uint64_t size)
 static int revalidate(void *, struct inode *of)
 {
     block_if_wanted(inode_number(of));
+    n_queries += inode_cover(of) != INODE_COVERED;
     learn(of, shard_version);
+    n_revalidated++;
     return 0;
+}
+
+/* NOLINTNEXTLINE(readability-non-const-parameter): the type of the hook */
+static void prefetch(void *, uint64_t *inos, size_t n)
+{
+    n_queries++;
+    for (size_t i = 0; i < n; i++) {
+        struct inode *of = inode_find(table, inos[i]);
+
+        learn(of, shard_version);
+        inode_put(of);
+    }
 }
 
 static void reply(const void *)
@@ -130,9 +149,9 @@ static struct inode *open_and_read(uint64_t ino)
 
 static void set_up(void)
 {
-    const struct inode_pages_hooks hooks = { invalidate, raise_size,
+    const struct inode_pages_hooks hooks = { invalidate,      raise_size,
                                              inode_last_attr, revalidate,
-                                             nullptr };
+                                             prefetch,        nullptr };
     sem_t *events[] = { &invalidated, &blocked, &unblocked, &replied, &raised };
 
     for (size_t i = 0; i < sizeof events / sizeof(sem_t *); i++) {
@@ -164,6 +183,34 @@ static void change_here(uint64_t version, bool has_extents)
     inode_change_end(&change, &attr);
 }
 
+/* The inodes that each scan and each lock visits. */
+static size_t count_visited(void)
+{
+    const struct inode *watched;
+    size_t n = 0;
+
+    LOCK_GUARD(&table->lock);
+    LIST_FOREACH (watched, &table->pages_worker->watched, pages.watched_link) {
+        n++;
+    }
+    return n;
+}
+
+static void await_rest(void)
+{
+    while (count_visited() > 0) {
+        (void)usleep(1000);
+    }
+}
+
+static void open_many(void)
+{
+    for (uint64_t i = 1; i < MANY; i++) {
+        (void)open_and_read(INO + i);
+    }
+    await_rest();
+}
+
 START_TEST(own_commit_keeps_the_pages)
 {
     change_here(6, true);
@@ -188,11 +235,14 @@ END_TEST
 START_TEST(mapped_pages_go_each_time_that_the_lease_ends)
 {
     for (unsigned round = 0; round < 3; round++) {
+        await_rest();
         shard_version++;
         if (_i == 0) {
             inode_recall(table, INO);
         } else if (_i == 1) {
             inode_recall_all(table, 0);
+        } else if (_i == 2) {
+            inode_table_set_shard(table, 0, (round + 1) % 2);
         } else {
             inode_table_renew(table, 0, 0);
         }
@@ -200,6 +250,69 @@ START_TEST(mapped_pages_go_each_time_that_the_lease_ends)
         inode_table_renew(table, 0, INT64_MAX);
         read_pages(inode);
     }
+}
+END_TEST
+
+START_TEST(mapped_pages_go_when_the_ownership_ends)
+{
+    const Gabion__Attr attr = attr_of(inode, shard_version);
+
+    inode_table_extend_ownership(table, INT64_MAX);
+    inode_own(inode, &attr, true);
+    await_rest();
+    shard_version++;
+    if (_i == 0) {
+        ck_assert(inode_disown(table, INO));
+    } else if (_i == 1) {
+        inode_disown_all(table);
+    } else {
+        inode_table_extend_ownership(table, 0);
+    }
+    wait_for(&invalidated);
+}
+END_TEST
+
+START_TEST(scans_and_locks_visit_only_the_files_that_need_it)
+{
+    uint64_t *inos;
+
+    open_many();
+    ck_assert_uint_eq(inode_pages_list_doubtful(inode, &inos), 0);
+    blocked_ino = INO + 5;
+    inode_recall(table, INO + 5);
+    ck_assert_uint_eq(count_visited(), 1);
+    ck_assert_uint_eq(inode_pages_list_doubtful(inode, &inos), 1);
+    ck_assert_uint_eq(inos[0], INO + 5);
+    free(inos);
+
+    /* A lock does not depend on a scan to notice the end of a term. */
+    wait_for(&blocked);
+    inode_table_renew(table, 0, 0);
+    ck_assert_uint_eq(inode_pages_list_doubtful(inode, &inos), MANY - 1);
+    free(inos);
+    (void)sem_post(&unblocked);
+}
+END_TEST
+
+/* The first query waits, so the scanner has queued all files by the second. */
+START_TEST(many_files_are_revalidated_with_few_queries)
+{
+    struct inode *other = open_and_read(ino_make(1, INO));
+
+    open_many();
+    blocked_ino = INO;
+    inode_recall(table, INO);
+    wait_for(&blocked);
+    inode_recall_all(table, 0);
+    for (unsigned i = 0; i < 2; i++) { /* one whole scan */
+        read_pages(other);
+        inode_pages_mark_stale(other, 0);
+        wait_for(&invalidated);
+    }
+    (void)sem_post(&unblocked);
+    await_rest();
+    ck_assert_uint_eq(n_revalidated, MANY);
+    ck_assert_uint_lt(n_queries, MANY / 100);
 }
 END_TEST
 
@@ -436,7 +549,10 @@ int main(void)
     tcase_add_loop_test(tcase, own_change_does_not_hide_that_of_another_mount,
                         0, 2);
     tcase_add_loop_test(tcase, mapped_pages_go_each_time_that_the_lease_ends, 0,
-                        3);
+                        4);
+    tcase_add_loop_test(tcase, mapped_pages_go_when_the_ownership_ends, 0, 3);
+    tcase_add_test(tcase, scans_and_locks_visit_only_the_files_that_need_it);
+    tcase_add_test(tcase, many_files_are_revalidated_with_few_queries);
     tcase_add_test(tcase, replies_wait_for_an_invalidation_and_recalls_do_not);
     tcase_add_loop_test(tcase, one_blocked_file_delays_no_other, 0, 2);
     tcase_add_test(tcase, direct_write_costs_only_the_pages_behind_it);
