@@ -56,6 +56,8 @@ int fs_cache_attach(struct client *client, const struct fs_cache_hooks *hooks)
                                              .raise_size = fs_cache_raise_size,
                                              .describe = fs_attr_last,
                                              .revalidate = revalidate_or_drop,
+                                             .prefetch =
+                                                 fs_cache_prefetch_attrs,
                                              .context = client };
     int rc;
 
