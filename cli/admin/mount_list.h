@@ -24,7 +24,8 @@ MUST_CHECK int mount_list_fetch(struct rpc_client *rpc,
                                 Gabion__ListMountsReply **ret_list,
                                 struct errmsg *msg);
 
-/* As mount_list_fetch(), which omits dormant mounts, but with them. */
+/* As mount_list_fetch(), which omits dormant mounts, but with them. Their
+ * reports are old or missing, but they may have unsent changes. */
 MUST_CHECK int mount_list_fetch_all(struct rpc_client *rpc,
                                     const struct cluster_map *map,
                                     int64_t deadline_ms,

@@ -1,6 +1,7 @@
 #include "transfer/mirror/mirror_freeze.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <poll.h>
 
 #include "cli/admin/mount_list.h"
@@ -10,8 +11,8 @@
 constexpr int DRAIN_MS = 60000;
 constexpr int POLL_MS = 200;
 
-/* A mount that is idle for longer is about to lose its session. It would then
- * look like one that has sent its changes and has been unmounted. */
+/* A mount that is idle for longer is about to time out. If its session then
+ * ends, it looks like one that has sent its changes and has been unmounted. */
 constexpr int IDLE_MS_MAX = 10000;
 
 /* Get the version of a map in which the volume is draining. */
@@ -32,31 +33,52 @@ static int find_version(const struct site *site,
     return rc;
 }
 
-/* A gateway replies only after its change is committed.
+/* A gateway replies only after its change is committed. Without a pid, there is
+ * no report yet. */
+static bool may_have_changes(const Gabion__MountInfo *mount, uint64_t version)
+{
+    const Gabion__MountReport *report = mount->report;
+
+    return !mount->evicted && report->drained_version < version &&
+           (report->kind == GABION__MOUNT_KIND__MOUNT_FUSE || report->pid == 0);
+}
+
+static bool is_unresponsive(const Gabion__MountInfo *mount)
+{
+    return mount->is_dormant ||
+           (mount->report->pid != 0 && mount->idle_ms > IDLE_MS_MAX);
+}
+
+/* With `is_forced`, only a dormant mount is not waited for.
  * Errors: also -EAGAIN a mount has yet to confirm; -EBUSY it is unresponsive */
 static int check_mounts(const struct site *site,
                         uint64_t version,
+                        bool is_forced,
                         struct errmsg *msg)
 {
     Gabion__ListMountsReply *list;
-    int rc = mount_list_fetch(site->cluster.rpc, site->map,
-                              clock_mono_ms() + DRAIN_MS, &list, msg);
+    int rc = mount_list_fetch_all(site->cluster.rpc, site->map,
+                                  clock_mono_ms() + DRAIN_MS, &list, msg);
 
     if (rc != 0) {
         return rc;
     }
-    for (size_t i = 0; rc != -EBUSY && i < list->n_mount; i++) {
+    for (size_t i = 0; i < list->n_mount; i++) {
         const Gabion__MountInfo *mount = list->mount[i];
-        const Gabion__MountReport *report = mount->report;
-        bool is_mount = report->kind == GABION__MOUNT_KIND__MOUNT_FUSE;
+        bool is_awaited =
+            is_forced ? !mount->is_dormant : !is_unresponsive(mount);
 
-        /* Without a pid, there is no report yet. */
-        if (!mount->evicted && (is_mount || report->pid == 0) &&
-            report->drained_version < version) {
-            errmsg_set(msg,
-                       "the mount %s on %s has not sent its cached changes",
-                       report->location, mount->host);
-            rc = is_mount && mount->idle_ms > IDLE_MS_MAX ? -EBUSY : -EAGAIN;
+        if (!may_have_changes(mount, version)) {
+            continue;
+        }
+        errmsg_set(msg,
+                   "the %smount %" PRIu64
+                   " on %s has not sent its cached changes",
+                   mount->is_dormant ? "dormant " : "", mount->report->id,
+                   mount->host);
+        rc = is_awaited ? -EAGAIN : -EBUSY;
+        if (is_awaited == is_forced) {
+            break; /* no other mount can change the result */
         }
     }
     gabion__list_mounts_reply__free_unpacked(list, nullptr);
@@ -79,10 +101,9 @@ static int await_mounts(const struct site *site,
         }
         rc = version == 0 ? find_version(site, &version, msg) : 0;
         if (rc == 0) {
-            rc = check_mounts(site, version, msg);
+            rc = check_mounts(site, version, is_forced, msg);
         }
-    } while ((rc == -EAGAIN || (rc == -EBUSY && is_forced)) &&
-             clock_mono_ms() < deadline_ms);
+    } while (rc == -EAGAIN && clock_mono_ms() < deadline_ms);
     return rc == -EAGAIN && version != 0 ? -EBUSY : rc;
 }
 
@@ -103,10 +124,12 @@ int mirror_freeze(const struct site *site, bool is_forced, struct errmsg *msg)
     if (rc == -EBUSY && is_forced) {
         (void)fprintf(stderr, "gabion: warning: %s\n", why.text);
     } else if (rc != 0) {
-        errmsg_set(msg, "%s%s", why.text,
-                   rc == -EBUSY
-                       ? ": unmount or upgrade it, or risk them with --force"
-                       : "");
+        errmsg_set(
+            msg, "%s%s", why.text,
+            rc == -EBUSY
+                ? ": wake, unmount or upgrade it. If its machine is gone, use "
+                  "gabion mounts evict at the source, or --force"
+                : "");
         return rc;
     }
     return site_set_access(site, SITE_MIRRORED, msg);

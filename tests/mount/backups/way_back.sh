@@ -157,8 +157,31 @@ must_have_said "wider can use all of /" "wider may write" "wider has --squash al
     "/home/db has --weekly 5" "user 54321 has" "--files 777 only at this site" \
     "above /home has --keep 2h" "storage policy: /home/deep/packed"
 
+echo "a switch does not leave out the writes of a dormant mount"
+has_dormant() {
+    gabion mounts | contains ' dormant '
+}
+switch=(mirror switch /home --source-admin "$identities/admin.pem" --reverse-identity "$work/site-a.pem")
+mkdir "$work/laptop"
+cluster mount "$work/laptop" writeback_time=60s,syncfs=no >/dev/null
+mkfifo "$work/go"
+python3 -c 'import os, signal, sys
+os.write(os.open(sys.argv[1], os.O_WRONLY | os.O_CREAT), b"unsent")
+os.kill(int(sys.argv[2]), signal.SIGSTOP)
+open(sys.argv[3]).read()' "$work/laptop/home/db/letter" "$(mount_pid "$work/laptop")" "$work/go" &
+loads+=($!)
+wait_until 60 has_dormant || fail "the mount is not dormant: $(gabion mounts)"
+must_fail "the dormant mount" gabion2 "${switch[@]}"
+kill -CONT "$(mount_pid "$work/laptop")"
+echo >"$work/go"
+end_loads
+wait_until 60 touch "$work/laptop/home/file" || fail "the source stays read-only"
+sync "$work/laptop/home/db/letter"
+cluster umount "$work/laptop"
+
 echo "a switch passes the schedules on, and names the rest"
-gabion2 mirror switch /home --source-admin "$identities/admin.pem" --reverse-identity "$work/site-a.pem" 2>"$work/said"
+gabion2 "${switch[@]}" 2>"$work/said"
+[ "$(cat "$mnt2/home/db/letter")" = unsent ] || fail "the write of the dormant mount is lost"
 must_have_said "user 54321 has" "wider may write" "stored backups only at the source"
 gabion2 snapshot schedule >"$work/said"
 must_have_said "--monthly 12 --lock 1d" "/home/db --weekly 5"
