@@ -139,6 +139,12 @@ static int take(const struct backup_record *record,
 
     if (rc == 0) {
         (void)snprintf(ret_name, NAME_MAX + 1, "%s", snapshot->name);
+        if (snapshot->n_late_session > 0) {
+            (void)fputs("gabion: warning: a mount did not reply, so the backup "
+                        "may lack changes that it had not synced: see gabion "
+                        "mounts\n",
+                        stderr);
+        }
         rc = backup_snapshot_check(record, snapshot, directory->ino);
         gabion__snapshot__free_unpacked(snapshot, nullptr);
     } else {
