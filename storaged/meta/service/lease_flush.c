@@ -26,7 +26,7 @@ struct flush {
     lease_flush_done *done;
     void *context;      /* borrowed, for done */
     uint64_t *sessions; /* owned: those that have not replied */
-    uint64_t *probes;   /* owned: of each of them */
+    uint64_t *probes;   /* owned: of each of them; 0: it is dormant */
     size_t n;
     uint32_t next_probe; /* random at first: an earlier release may be late */
     int rc;
@@ -41,39 +41,46 @@ static void add_holder(void *context, const struct meta_lease_conflict *lease)
         .can_wait = true,
     };
 
-    if (sessions_is_dormant(flush->service->sessions, lease->holder)) {
-        return;
-    }
     if (ARRAY_GROW(&flush->sessions, flush->n) != 0 ||
         ARRAY_GROW(&flush->probes, flush->n) != 0) {
         flush->rc = -ENOMEM;
         return;
     }
     flush->sessions[flush->n] = probe.holder;
-    flush->probes[flush->n++] = probe.ino;
-    lease_service_block(flush->service, &probe);
+    if (sessions_is_dormant(flush->service->sessions, probe.holder)) {
+        flush->probes[flush->n++] = 0;
+    } else {
+        flush->probes[flush->n++] = probe.ino;
+        lease_service_block(flush->service, &probe);
+    }
 }
 
 static void check(struct txn_timer *timer)
 {
     struct flush *flush = CONTAINER_OF(timer, struct flush, timer);
     struct lease_service *service = flush->service;
+    bool is_waiting = false;
     size_t n = 0;
 
     for (size_t i = 0; i < flush->n && flush->rc == 0; i++) {
-        int rc =
-            lease_queue_check_released(service->source.queue, flush->probes[i]);
+        uint64_t probe = flush->probes[i];
+        int rc = probe != 0
+                     ? lease_queue_check_released(service->source.queue, probe)
+                     : -EINPROGRESS;
 
-        if (rc == -EINPROGRESS) {
-            lease_service_notify(service, flush->sessions[i]);
-            flush->sessions[n] = flush->sessions[i];
-            flush->probes[n++] = flush->probes[i];
-        } else {
+        if (rc != -EINPROGRESS) {
             flush->rc = rc;
+            continue;
         }
+        if (probe != 0) {
+            lease_service_notify(service, flush->sessions[i]);
+            is_waiting = true;
+        }
+        flush->sessions[n] = flush->sessions[i];
+        flush->probes[n++] = probe;
     }
     flush->n = n;
-    if (flush->rc == 0 && n > 0 && clock_mono_ms() < flush->deadline_ms) {
+    if (flush->rc == 0 && is_waiting && clock_mono_ms() < flush->deadline_ms) {
         txn_shard_schedule(service->timer, timer, CHECK_MS);
         return;
     }

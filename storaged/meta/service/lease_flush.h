@@ -8,8 +8,8 @@
 #include "storaged/meta/service/lease_service.h"
 
 /* With `rc` 0, the shard has all that mounts had promised at the start, except
- * for the `n` sessions in `late` (borrowed), which have not replied in time,
- * and for dormant sessions.
+ * for the `n` sessions in `late` (borrowed), which have not replied in time
+ * or are dormant. It does not wait for a dormant one.
  * Errors: -EREMCHG this replica is not the leader; -ENOMEM; -EIO */
 typedef void lease_flush_done(void *context,
                               int rc,

@@ -56,7 +56,10 @@ wait_healthy "after the restart"
 has_dormant 2 || fail "the new leader does not know the dormant mounts: $(gabion mounts)"
 cluster umount "$mnt" # it might be slow to reply to the snapshot
 gabion snapshot create /kept meanwhile >"$work/said" 2>&1
-! grep -i 'mount' "$work/said" || fail "the snapshot has waited for a dormant mount"
+grep -q 'a mount did not reply' "$work/said" || fail "the snapshot does not report the dormant mounts"
+gabion snapshot list /kept | contains 'not flushed' || fail "the list does not report the dormant mounts"
+gabion send /kept --to "$work/backup" >"$work/said" 2>&1 || fail "a dormant mount stops the backup: $(cat "$work/said")"
+grep -q 'a mount did not reply' "$work/said" || fail "the backup does not report the dormant mounts"
 cluster mount "$mnt" "${MOUNT_OPTIONS:-}" >/dev/null
 mkdir "$mnt/elsewhere"
 

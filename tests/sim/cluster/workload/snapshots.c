@@ -39,7 +39,10 @@ static void take(struct snapshot *snapshot)
         sim_fail("wrong snapshot", "the command has printed %s",
                  command->output);
     }
-    if ((command->status != 0 || n_late > 0) &&
+    /* The session of a dead mount can stay dormant for the rest of the run. */
+    if ((command->status != 0 ||
+         (n_late > 0 &&
+          !events_between(EVENT_MOUNT_DOWN, nullptr, 0, now_ns()))) &&
         !events_between(EVENT_ANY_FAULT | EVENT_CHANGE, nullptr,
                         moment.begin_ns - COMMAND_NS, now_ns())) {
         sim_fail("unexplained error", "snapshot create: %d late mounts; %s",
