@@ -7,6 +7,7 @@
 #include "storaged/health/mount_record.h"
 #include "storaged/replicas/recover.h"
 #include "storaged/scrub/db_files.h"
+#include "storaged/server_step.h"
 #include "storaged/state/data_dir.h"
 #include "storaged/state/superblock.h"
 
@@ -38,6 +39,9 @@ int offline_recover(const struct daemon_options *options,
     int rc =
         superblock_open(options->data, map->id, options->id, &superblock, msg);
 
+    if (rc == 0 && shards != nullptr) {
+        rc = server_step_check_recovery(options, map, msg);
+    }
     if (rc == 0) {
         rc = db_files_convert(options->data, superblock, msg);
     }

@@ -13,7 +13,8 @@
 #include "storaged/backup/restore.h"
 #include "storaged/daemon_options.h"
 
-/* Run recover_run() on `shards`, with output to stdout. */
+/* Run recover_run() on `shards`, with output to stdout. Further errors: those
+ * of server_step_check_recovery(). */
 MUST_CHECK int offline_recover(const struct daemon_options *options,
                                const struct cluster_map *map,
                                const char *shards,

@@ -2,14 +2,17 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <libgen.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
+#include "cluster/map/pair.h"
 #include "common/clock.h"
 #include "common/fd_io.h"
 #include "common/memory/arena.h"
 #include "common/object/policy.h"
-#include "storaged/daemon_options.h"
+#include "common/rpc_address.h"
 #include "storaged/replicas/recover.h"
 #include "storaged/state/state_file.h"
 #include "storaged/state/superblock.h"
@@ -98,6 +101,42 @@ static int print_cluster(char *const *dirs, bool is_current, struct errmsg *msg)
 }
 
 /* ---------------------------------------------------------------- replicas */
+
+static bool is_pair_of_one_host(const struct cluster_map *map)
+{
+    const struct cluster_shard *shard = map->shards;
+
+    return map->n_shards > 0 && shard->n_replicas == 2 &&
+           rpc_address_host_key(
+               cluster_map_node(map, shard->replicas[0])->address) ==
+               rpc_address_host_key(
+                   cluster_map_node(map, shard->replicas[1])->address);
+}
+
+int server_step_check_recovery(const struct daemon_options *options,
+                               const struct cluster_map *conf,
+                               struct errmsg *msg)
+{
+    struct arena arena = { 0 };
+    const char *mark =
+        arena_printf(&arena, "%s/" PAIR_SERVER_MARK,
+                     dirname(arena_strdup(&arena, options->cluster)));
+    struct cluster_map *saved = nullptr;
+    bool has_map = load_map(options->data, &saved, &(struct errmsg){ "" }) == 0;
+    bool is_refused =
+        access(mark, F_OK) == 0 && is_pair_of_one_host(has_map ? saved : conf);
+
+    if (is_refused) {
+        errmsg_set(msg,
+                   "this is one of the two disks of a server: start that, and "
+                   "run 'gabion disk detach' on the failed disk. If no server "
+                   "will use them again, remove %s instead",
+                   mark);
+    }
+    cluster_map_unref(saved);
+    arena_close(&arena);
+    return is_refused ? -EPERM : 0;
+}
 
 /* `replicas` stands for all those in the data directory `data`. */
 typedef int step_fn(const char *data,
