@@ -11,6 +11,7 @@
 #include "cli/fstab.h"
 #include "cli/local_path.h"
 #include "cli/node_files.h"
+#include "cluster/map/pair.h"
 #include "ctl/host/host_container.h"
 #include "ctl/server/key_store.h"
 #include "ctl/server/server_address.h"
@@ -257,6 +258,18 @@ static bool is_pending(const struct server_disk *disk)
     return disk->state == DISK_OPEN && disk->node != 0;
 }
 
+/* A full disk can serve without the mark. */
+static void mark_config(struct server_disks *disks,
+                        const struct server_disk *disk)
+{
+    const char *mark = server_files_path(disks, disk->config, PAIR_SERVER_MARK);
+    struct errmsg why = { "" };
+
+    if (server_files_is_missing(mark) && node_files_put(mark, "", &why) != 0) {
+        (void)fprintf(stderr, "warning: %s\n", why.text);
+    }
+}
+
 /* Bring the files of the disk's node up to date. */
 static int prepare(struct server_disks *disks,
                    struct server_disk *disk,
@@ -285,6 +298,9 @@ static int prepare(struct server_disks *disks,
     if (rc == 0) {
         disk->address = server_address_at(disks, rpc_address_port(address));
         rc = server_files_write_conf(disks, disk, disk->address, msg);
+    }
+    if (rc == 0) {
+        mark_config(disks, disk);
     }
     return rc;
 }
