@@ -100,14 +100,11 @@ static int add(struct disk_steps *steps, bool is_for_space, struct errmsg *msg)
         rc = run(steps, mirrors ? TASK_MIRROR : TASK_AWAIT, msg);
     }
     if (rc == 0 && mirrors) {
-        errmsg_set(msg,
-                   "Both disks get a copy of all data%s, and it survives the "
-                   "loss of either once 'gabion status' is healthy. Let mounts "
-                   "name its port %u too.",
-                   plan->has_snapshots
-                       ? " except what only the present snapshots keep"
-                       : "",
-                   plan->port);
+        errmsg_set(
+            msg,
+            "Both disks get a copy of all data, and 'gabion status' "
+            "shows when either may fail. Let mounts name its port %u too.",
+            plan->port);
     } else if (rc == 0) {
         errmsg_set(msg, "'gabion rebalance' waits until it has its data.");
     }

@@ -381,7 +381,6 @@ static int add_node(struct task *task, struct errmsg *msg)
     int rc;
 
     shared->is_single = change_check_is_single(map);
-    shared->has_snapshots = change_check_has_snapshots(&task->status);
     for (size_t i = 0; i < map->n_nodes; i++) {
         const struct cluster_node *node = &map->nodes[i];
         uint16_t used = rpc_address_port(node->address);

@@ -59,7 +59,6 @@ struct server_task {
     uint32_t witness;    /* a third node that joins or leaves; 0: none */
     bool has_taken_over; /* the survivor is the only voter of all shards */
     bool is_single;      /* TASK_ADD: see change_check_is_single() */
-    bool has_snapshots;  /* TASK_ADD */
     /* TASK_DECLARE_DEAD: the blocks are checked; some are only on `node` */
     bool is_checked, lacks_data;
     /* TASK_FINISH, TASK_FIND_REMOVED: nodes in the machine's record that have

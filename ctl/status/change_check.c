@@ -47,14 +47,6 @@ bool change_check_lacks_data(const struct cluster_status *status)
     return status->repair.n_lost > 0 || status->repair.margin < 0;
 }
 
-bool change_check_has_snapshots(const struct cluster_status *status)
-{
-    const struct replica_status *leader = status->shards[0].leader;
-
-    return leader != nullptr && leader->reply != nullptr &&
-           leader->reply->n_snapshots > 0;
-}
-
 /* The failures that the cluster survives once repair has ended, with `n_nodes`.
  * Either node of a pair has all metadata. */
 static int count_full(const struct cluster_status *status, size_t n_nodes)
@@ -149,7 +141,7 @@ struct change_outlook change_check_foresee(const struct cluster_status *status,
     switch (change->kind) {
     case CHANGE_MIRROR:
         assert(change_check_is_single(map));
-        outlook.n_after = change_check_has_snapshots(status) ? 0 : 1;
+        outlook.n_after = 1;
         break;
     case CHANGE_DRAIN:
         outlook.n_after = count_full(status, n_others);
@@ -290,11 +282,6 @@ int change_check_run(const struct cluster_status *status,
                       name_failures(outlook.n_after, "disk").text,
                       outlook.fits ? "The data fits."
                                    : "The data does not fit.");
-        if (change->kind == CHANGE_MIRROR && outlook.n_after == 0) {
-            (void)fputs("All files get a second copy, but data that only the "
-                        "present snapshots keep does not.\n",
-                        file);
-        }
         (void)fflush(file);
     }
     return is_riskier(status, change, &outlook, &risk)

@@ -36,9 +36,6 @@ struct change_outlook change_check_foresee(const struct cluster_status *status,
 /* Whether some data is, or may be, only on disks that are down. */
 bool change_check_lacks_data(const struct cluster_status *status);
 
-/* Whether there are snapshots, whose old data keeps its coding. */
-bool change_check_has_snapshots(const struct cluster_status *status);
-
 /* Whether the cluster is one disk, whose default policy has no redundancy. */
 bool change_check_is_single(const struct cluster_map *map);
 

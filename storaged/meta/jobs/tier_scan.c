@@ -36,12 +36,21 @@ constexpr int64_t EVICTION_NS_MIN = 10 * SECOND_NS;
  */
 constexpr int REPORT_MS = 6000;
 
+/* In the order of a pass. */
+enum tier_kind {
+    TIER_HOT,
+    TIER_NARROW,
+    TIER_SINGLE
+};
+
 /* The search for one plan. */
 struct search {
     struct tier_scan *scan;        /* borrowed */
     struct rewrite_plan *plan;     /* borrowed */
     const struct cluster_map *map; /* borrowed */
-    uint32_t tier;                 /* a hot one, or META_TIER_NARROW */
+    struct tier_scan_cost *cost;   /* borrowed: that of this kind */
+    enum tier_kind kind;
+    uint32_t tier; /* as for meta_read_of_tier() */
     int64_t now_ns;
     int64_t age_max_ns; /* of any hot data */
     uint32_t target;    /* the plan's policy */
@@ -102,6 +111,28 @@ static uint32_t choose_wide(struct search *search, const struct meta_use *use)
                : policy_for_writes(use->policy, cluster_classes_spilling(map));
 }
 
+/* The policy with redundancy that a single copy gets, or 0 if it stays.
+ *
+ * On one disk, `default,zstd` and `default,encrypted` stand for single copies.
+ * Adding a mirror replaces those policies, but cannot reach deleted files. */
+static uint32_t choose_redundant(struct search *search,
+                                 const struct meta_use *use)
+{
+    const struct cluster_map *map = search->map;
+    uint32_t suffixes = use->policy & (POLICY_COMPRESSED | POLICY_ENCRYPTED);
+    uint32_t target;
+
+    if (use->piece.died == 0) {
+        return 0;
+    }
+    if (map->shards[0].n_replicas == 2 && suffixes != 0 &&
+        use->policy == (search->tier | suffixes)) {
+        return policy_pack(map->policy.k, map->policy.m) | suffixes;
+    }
+    target = choose_wide(search, use);
+    return policy_m(target) > 0 ? target : 0;
+}
+
 static bool has_cold_tier(const struct search *search,
                           const struct meta_use *use)
 {
@@ -109,22 +140,34 @@ static bool has_cold_tier(const struct search *search,
            policy_shape(policy_cold(use->policy)) != search->tier;
 }
 
+/* The policy to which the piece moves once it is due, or 0 if it stays. */
+static uint32_t choose_target(struct search *search, const struct meta_use *use)
+{
+    switch (search->kind) {
+    case TIER_HOT:
+        return has_cold_tier(search, use) ? policy_cold(use->policy) : 0;
+    case TIER_NARROW:
+        return choose_wide(search, use);
+    default:
+        assert(search->kind == TIER_SINGLE && search->map->policy.m > 0);
+        return choose_redundant(search, use);
+    }
+}
+
 static void visit(void *context, const struct meta_use *use)
 {
     struct search *search = context;
     struct rewrite_plan *plan = search->plan;
     const struct meta_piece *piece = &use->piece;
-    bool is_narrow = search->tier == META_TIER_NARROW;
-    uint32_t target =
-        is_narrow ? choose_wide(search, use) : policy_cold(use->policy);
+    uint32_t target = choose_target(search, use);
 
-    search->scan->n_pieces++;
-    if (!is_narrow && !has_cold_tier(search, use)) {
+    search->cost->n_pieces++;
+    if (target == 0) {
         return;
     }
     /* A snapshot stays encrypted if its file no longer is. */
     target |= object_id_key(&piece->object.id) != 0 ? POLICY_ENCRYPTED : 0;
-    if (!is_narrow && !is_due(search, use)) {
+    if (search->kind == TIER_HOT && !is_due(search, use)) {
         search->is_in_use = true;
     } else if (plan->n > 0 && !fits(search, piece, target)) {
         search->has_more = true;
@@ -220,15 +263,16 @@ static int fill_plan(struct meta_reader *reader, struct search *search)
 
 DEFINE_ORDER(by_position, struct meta_piece, p, p->died, p->ino, p->offset);
 
-/* Status already shows the narrow data that waits. */
+/* Status already shows the narrow data and the single copies that wait. */
 static void note_refusal(const struct search *search, struct shard *shard)
 {
     static struct log_limit limit;
     uint64_t n_dropped;
 
-    if (search->tier == META_TIER_NARROW) {
+    if (search->kind == TIER_NARROW) {
         search->scan->has_left_narrow = true;
-    } else if (log_limit_allow(&limit, WARNING_MS, &n_dropped)) {
+    } else if (search->kind == TIER_HOT &&
+               log_limit_allow(&limit, WARNING_MS, &n_dropped)) {
         log_warn(
             "cannot move data to its cold tier, which lacks nodes or space "
             "shard=%" PRIu32,
@@ -249,7 +293,7 @@ static int carry_out(const struct search *search,
 
     scan->first = plan->pieces[0];
     SORT(plan->pieces, plan->n, by_position);
-    rc = shared_move_run(mover, plan, search->tier == META_TIER_NARROW);
+    rc = shared_move_run(mover, plan, search->kind == TIER_NARROW);
     if ((rc == -EIO || rc == -EAGAIN || rc == -ENOSPC) &&
         object_id_compare(&scan->first.object.id, &last) != 0) {
         scan->after = from;
@@ -264,8 +308,8 @@ static int carry_out(const struct search *search,
     return rc == -EIO || rc == -EAGAIN ? 0 : rc;
 }
 
-/* A copy with missing blocks could be less safe than narrow data. That copy
- * therefore needs all nodes. */
+/* A copy with missing blocks could be less safe than narrow data, and no safer
+ * than a single copy. It therefore needs all nodes. */
 static int move_plan(const struct search *search,
                      const struct extent_mover *mover,
                      struct object_id from)
@@ -276,21 +320,29 @@ static int move_plan(const struct search *search,
     assert(search->plan->n > 0);
     *policy = policy_to_objio(search->target, &search->map->policy);
     paced.can_wait = cluster_classes_spilling(search->map) == 0;
-    if (search->tier == META_TIER_NARROW) {
+    if (search->kind != TIER_HOT) {
         policy->min_write = policy->k + policy->m;
     }
     return carry_out(search, &paced, from);
 }
 
+/* A disk that has stalled once must not postpone a small pass for long. */
+static int64_t earned_pause_ms(const struct tier_scan_cost *cost)
+{
+    return MIN(cost->queries_ns / 1000000 * PAUSE_FACTOR,
+               cost->n_pieces * PAUSE_MS_PER_PIECE);
+}
+
 static void end_pass(struct tier_scan *scan, const struct cluster_map *map)
 {
-    /* A disk that has stalled once must not postpone a small pass for long. */
     int64_t pause_ms =
-        PAUSE_MS + MIN(scan->queries_ns / 1000000 * PAUSE_FACTOR,
-                       scan->n_pieces * PAUSE_MS_PER_PIECE) /
+        PAUSE_MS + earned_pause_ms(&scan->cost) /
                        (scan->has_left_narrow ? URGENCY_DIVISOR : 1);
     struct tier_scan next = { .refused_ms = scan->refused_ms };
 
+    next.singles_due_ms =
+        MAX(scan->singles_due_ms,
+            clock_mono_ms() + earned_pause_ms(&scan->singles_cost));
     next.due_ms =
         clock_mono_ms() +
         pause_ms / (cluster_classes_spilling(map) != 0 ? URGENCY_DIVISOR : 1);
@@ -322,13 +374,37 @@ static int64_t find_age_max(const struct tier_scan *scan,
 /* Policies with different cold tiers can have the same hot one. */
 static bool is_listed_earlier(const struct cluster_map *map, size_t index)
 {
-    for (size_t i = 0; i < index && index < map->n_hot_tiers; i++) {
+    for (size_t i = 0; i < index; i++) {
         if (policy_shape(map->hot_tiers[i]) ==
             policy_shape(map->hot_tiers[index])) {
             return true;
         }
     }
     return false;
+}
+
+/* Set the kind, tier and cost of the search. Returns false if this pass leaves
+ * that tier out. */
+static bool choose_tier(struct search *search)
+{
+    const struct cluster_map *map = search->map;
+    struct tier_scan *scan = search->scan;
+
+    search->cost = &scan->cost;
+    if (scan->tier_index < map->n_hot_tiers) {
+        search->kind = TIER_HOT;
+        search->tier = policy_shape(map->hot_tiers[scan->tier_index]);
+        return !is_listed_earlier(map, scan->tier_index);
+    }
+    if (scan->tier_index == map->n_hot_tiers) {
+        search->kind = TIER_NARROW;
+        search->tier = META_TIER_NARROW;
+        return true;
+    }
+    search->kind = TIER_SINGLE;
+    search->tier = policy_pack(1, 0);
+    search->cost = &scan->singles_cost;
+    return map->policy.m > 0 && clock_mono_ms() >= scan->singles_due_ms;
 }
 
 int tier_scan_step(struct tier_scan *scan,
@@ -342,23 +418,20 @@ int tier_scan_step(struct tier_scan *scan,
     };
     const struct object_id from = scan->after;
     int64_t begin_ns = clock_mono_ns();
+    bool is_searched;
     int rc;
 
     if (clock_mono_ms() < scan->due_ms) {
         return -EALREADY;
     }
-    if (scan->tier_index > map->n_hot_tiers) {
+    if (scan->tier_index > map->n_hot_tiers + 1) {
         end_pass(scan, map);
         return -EALREADY;
     }
-    search.tier = scan->tier_index < map->n_hot_tiers
-                      ? policy_shape(map->hot_tiers[scan->tier_index])
-                      : META_TIER_NARROW;
+    is_searched = choose_tier(&search);
     search.age_max_ns = find_age_max(scan, map, policy_class(search.tier));
-    rc = is_listed_earlier(map, scan->tier_index)
-             ? -ENOENT
-             : SHARD_QUERY(mover->shard, fill_plan, &search);
-    scan->queries_ns += clock_mono_ns() - begin_ns;
+    rc = is_searched ? SHARD_QUERY(mover->shard, fill_plan, &search) : -ENOENT;
+    search.cost->queries_ns += clock_mono_ns() - begin_ns;
     if (rc == -ENOENT) {
         scan->tier_index++;
         scan->after = scan->singly_until = (struct object_id){ 0 };

@@ -24,13 +24,35 @@ start a --dashboard no
 { head -c 500K /dev/urandom && printf THE-MIDDLE && head -c 500K /dev/urandom; } >"$work/cat"
 s3 photos -X PUT
 s3 photos/cat -T "$work/cat"
+s3 packed -X PUT
+gabion policy /buckets/packed default,zstd >/dev/null
+for bucket in photos packed; do
+    { head -c 100K /dev/urandom && printf 'GONE-%s' $bucket && head -c 100K /dev/urandom; } >"$work/gone"
+    s3 $bucket/gone -T "$work/gone"
+done
+gabion snapshot create / before >/dev/null
+s3 photos/gone -X DELETE
+s3 packed/gone -X DELETE
+has_only_snapshot() {
+    [ "$(gabion snapshot list / --json | jq '.freed_bytes // 0')" -ge $((400 << 10)) ]
+}
+wait_until 120 has_only_snapshot || fail "the files stay: $(gabion snapshot list / --json)"
 
-echo "a second disk is a mirror, also of the old files"
+echo "a second disk is a mirror, also of the old files and of snapshots"
 new_disk b 400M
 says 'and after it 1 disk' disk add b
 says 'blocks' repair
 wait_until 120 status_has 'either node may fail' || fail "no mirror: $(gabion status)"
+for bucket in photos packed; do
+    grep -rqa GONE-$bucket a/node-1/blocks && grep -rqa GONE-$bucket b/node-2/blocks || fail "a disk lacks $bucket/gone"
+done
+gabion snapshot delete /@before >/dev/null
 stop
+
+echo "gabion recover does not bypass the histories of the disks"
+gabion recover --config a/config/storaged-1.conf | contains 'shard 0'
+expect_error 'gabion disk detach' gabion recover --config a/config/storaged-1.conf --shards all
+expect_error 'gabion disk detach' gabion recover --config b/config/storaged-2.conf --shards 1
 
 echo "a working disk is copied, although the other has a damaged block"
 file=$(grep -rla THE-MIDDLE b/node-2/blocks)
