@@ -323,6 +323,9 @@ void inode_own(struct inode *inode,
 bool inode_disown(struct inode_table *table, uint64_t ino);
 void inode_disown_all(struct inode_table *table);
 
+/* The inode has got a file lease. If it is owned, it keeps its cached state. */
+void inode_add_file_lease(struct inode *inode);
+
 /* Begin a local change of the inode's data, if it is owned. Returns whether it
  * is; the caller must then call inode_end_owned(). */
 bool inode_begin_owned(struct inode *inode);

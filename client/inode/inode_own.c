@@ -44,6 +44,14 @@ void inode_own(struct inode *inode,
     inode->attr.is_shared = false;
 }
 
+void inode_add_file_lease(struct inode *inode)
+{
+    LOCK_GUARD(&inode->table->lock);
+    if (inode->own_state == OWN_BY_DIRECTORY) {
+        state_move(&inode_own_machine, &inode->own_state, OWN_BY_FILE_LEASE);
+    }
+}
+
 bool inode_begin_owned(struct inode *inode)
 {
     LOCK_GUARD(&inode->table->lock);
