@@ -71,6 +71,10 @@ constexpr unsigned FEATURE_LEVEL_JOURNALS = FEATURE_LEVEL_DORMANCY;
 /* The map records the revoked keys and removed users of S3. */
 constexpr unsigned FEATURE_LEVEL_REVOKED_KEYS = FEATURE_LEVEL_DORMANCY;
 
+/* A batch across shards can check data versions, grant file leases, create
+ * directories and set their attributes. */
+constexpr unsigned FEATURE_LEVEL_FULL_BATCHES = FEATURE_LEVEL_DORMANCY;
+
 /* The highest level that this program supports. */
 constexpr unsigned FEATURE_LEVEL_MAX = FEATURE_LEVEL_DORMANCY;
 

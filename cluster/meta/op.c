@@ -9,6 +9,7 @@
 #include <sys/stat.h>
 
 #include "cluster/meta/op_table.h"
+#include "common/feature.h"
 #include "common/op_flags.h"
 
 static_assert(sizeof(Gabion__Op__BodyCase) == sizeof(int), "needs no padding");
@@ -93,4 +94,23 @@ struct op_replay op_replay(const Gabion__Op *op)
     const struct op_replay never = { REPEAT_HARMS, EXCUSE_NONE, true, 0 };
 
     OP_RETURN_CELL(OP_CLIENT_ROWS, REPLAY, never);
+}
+
+uint64_t op_required_version(const Gabion__Op *op)
+{
+    if (op->body_case == GABION__OP__BODY_LINK) {
+        return op->link->draft_version;
+    }
+    return op->body_case == GABION__OP__BODY_RENAME ? op->rename->data_version
+                                                    : 0;
+}
+
+uint32_t op_cross_shard_level(const Gabion__Op *op)
+{
+    assert(op->cross_shard != nullptr);
+    return op->cross_shard->takes_lease || op_required_version(op) != 0 ||
+                   op->body_case == GABION__OP__BODY_CREATE ||
+                   op->body_case == GABION__OP__BODY_SET_ATTR
+               ? FEATURE_LEVEL_FULL_BATCHES
+               : FEATURE_LEVEL_WHOLE_FILES;
 }

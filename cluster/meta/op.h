@@ -83,3 +83,10 @@ uint64_t op_inode(const Gabion__Op *op, size_t i);
  * of such an op is the one that it names, or a rename's new parent; or 0. */
 const ProtobufCBinaryData *op_entry_name(const Gabion__Op *op);
 uint64_t op_other_inode(const Gabion__Op *op);
+
+/* The data version that a Link or Rename requires of its file; otherwise 0. */
+uint64_t op_required_version(const Gabion__Op *op);
+
+/* The feature level that an op with Op.cross_shard needs for that, in all its
+ * shards and in the one that receives it. */
+uint32_t op_cross_shard_level(const Gabion__Op *op);

@@ -197,7 +197,7 @@ ROW(TXN_BEGIN, txn_begin, apply_txn_begin, \
 ROW(TXN_PREPARE, txn_prepare, apply_txn_prepare, TRAITS(OP_BY_LEADER | OP_BY_PEER | OP_TXN), \
     LEVEL(level_of_prepare(body)), VALIDATE(validate_txn_prepare(body, msg)), SPACE(0), AFTER(nullptr)) \
 ROW(TXN_APPLY, txn_apply, apply_txn_apply, TRAITS(OP_BY_COORDINATOR | OP_UNCACHED), \
-    LEVEL(FEATURE_LEVEL_WHOLE_FILES), VALIDATE(refuse_type(op, msg)), SPACE(0), AFTER(nullptr)) \
+    LEVEL(level_of_apply(body)), VALIDATE(refuse_type(op, msg)), SPACE(0), AFTER(nullptr)) \
 ROW(TXN_COMMIT, txn_commit, apply_txn_commit, TRAITS(OP_BY_LEADER | OP_TXN | OP_ORPHANS | OP_FREES), \
     LEVEL(0), VALIDATE(validate_txn_commit(body, msg)), SPACE(0), AFTER(nullptr)) \
 ROW(TXN_ABORT, txn_abort, apply_txn_abort, TRAITS(OP_BY_LEADER | OP_TXN), LEVEL(0), \

@@ -80,7 +80,9 @@ enum txn_step {
     TXN_STEP_MOVE,
     TXN_STEP_READ,
     TXN_STEP_MOVES,
-    TXN_STEP_PUBLISH
+    TXN_STEP_PUBLISH,
+    TXN_STEP_MKDIR,
+    TXN_STEP_SET_ATTR
 };
 
 /* Maximum number of objects in one JudgeObjects request, and the verdicts as

@@ -6,6 +6,7 @@
 #include "cluster/meta/ino.h"
 #include "cluster/meta/op.h"
 #include "cluster/validate/validate_internal.h"
+#include "common/op_flags.h"
 
 static int validate_new_inode(const Gabion__TxnInode *inode, struct errmsg *msg)
 {
@@ -50,10 +51,44 @@ static int validate_publish_step(const Gabion__TxnStep *step,
     return rc != 0 ? rc : validate_errno(step->refuse, msg);
 }
 
+static bool is_plain_mkdir(const Gabion__Create *op)
+{
+    return S_ISDIR(op->mode) && op->presets == nullptr && !op->is_draft &&
+           ino_realm(op->ino) == ino_realm(op->parent);
+}
+
+static bool is_plain_set_attr(const Gabion__SetAttr *op)
+{
+    return (op->valid & ~(SET_ATTR_MODE | SET_ATTR_UID | SET_ATTR_GID |
+                          SET_ATTR_ATIME | SET_ATTR_MTIME)) == 0 &&
+           op->flags_mask == 0 && op->counts_in == 0;
+}
+
+/* Check the client's op in a step that has one. */
+static int validate_step_op(const Gabion__TxnStep *step, struct errmsg *msg)
+{
+    switch (step->kind) {
+    case TXN_STEP_PUBLISH:
+        return validate_publish_step(step, msg);
+    case TXN_STEP_MKDIR:
+        return step->create != nullptr && step->create->ino == step->ino &&
+                       is_plain_mkdir(step->create)
+                   ? validate_create(step->create, msg)
+                   : INVALID(msg, "transaction step does not create its inode");
+    case TXN_STEP_SET_ATTR:
+        return step->set_attr != nullptr && step->set_attr->ino == step->ino &&
+                       is_plain_set_attr(step->set_attr)
+                   ? validate_set_attr(step->set_attr, msg)
+                   : INVALID(msg, "transaction step has invalid attributes");
+    default:
+        return 0;
+    }
+}
+
 static int validate_step(const Gabion__TxnStep *step, struct errmsg *msg)
 {
     int rc =
-        REQUIRE(step->kind >= TXN_STEP_NAME && step->kind <= TXN_STEP_PUBLISH,
+        REQUIRE(step->kind >= TXN_STEP_NAME && step->kind <= TXN_STEP_SET_ATTR,
                 msg, "unknown transaction step kind %" PRIu32, step->kind);
 
     if (rc == 0) {
@@ -90,8 +125,8 @@ static int validate_step(const Gabion__TxnStep *step, struct errmsg *msg)
         rc = REQUIRE(step->parent <= INT64_MAX, msg,
                      "parent inode %" PRIu64 " is out of range", step->parent);
     }
-    if (rc == 0 && step->kind == TXN_STEP_PUBLISH) {
-        rc = validate_publish_step(step, msg);
+    if (rc == 0) {
+        rc = validate_step_op(step, msg);
     }
     return rc != 0 ? rc : validate_condition(step->condition, msg);
 }
@@ -186,7 +221,7 @@ static bool is_plain_rename(const Gabion__Rename *op,
                             const Gabion__CrossShard *cross)
 {
     if (!is_type_bits(cross->type) || !is_inode_beside(op->ino, op->parent) ||
-        op->flags > 1 || op->data_version != 0) {
+        op->flags > 1) {
         return false;
     }
     if (S_ISDIR(cross->type)) {
@@ -210,6 +245,13 @@ int validate_cross_shard(const Gabion__Op *op, struct errmsg *msg)
         is_valid = is_inode_beside(op->unlink->ino, op->unlink->parent);
     } else if (op->body_case == GABION__OP__BODY_RENAME) {
         is_valid = is_plain_rename(op->rename, cross);
+    } else if (op->body_case == GABION__OP__BODY_CREATE) {
+        is_valid = is_plain_mkdir(op->create);
+    } else if (op->body_case == GABION__OP__BODY_SET_ATTR) {
+        is_valid = is_plain_set_attr(op->set_attr);
+    }
+    if (cross->takes_lease && (cross->type == 0 || S_ISDIR(cross->type))) {
+        is_valid = false;
     }
     return REQUIRE(is_valid, msg,
                    "op of type %d cannot cross shards without planning",

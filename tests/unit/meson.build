@@ -260,6 +260,7 @@ unit_tests = {
   'storaged/meta/apply/test_apply_refuse.c': ['lib/meta_fixture.c'],
   'storaged/meta/apply/test_apply_releases.c': [],
   'storaged/meta/apply/test_apply_repair.c': ['lib/meta_fixture.c'],
+  'storaged/meta/apply/test_apply_batch.c': ['lib/meta_fixture.c'],
   'storaged/meta/apply/test_apply_txn.c': ['lib/cluster_oracle.c', 'lib/meta_fixture.c'],
   'storaged/meta/apply/test_apply_journal.c': ['lib/meta_commit.c', 'lib/meta_fixture.c'],
   'storaged/meta/apply/test_apply_late.c': ['lib/meta_commit.c', 'lib/meta_fixture.c'],

@@ -253,8 +253,11 @@ int apply_feed_end_step(const struct apply *apply,
     int rc;
 
     if (!is_recording(apply) || step->kind == TXN_STEP_NAME ||
-        step->kind == TXN_STEP_READ) {
+        step->kind == TXN_STEP_READ || step->kind == TXN_STEP_MKDIR) {
         return 0;
+    }
+    if (step->kind == TXN_STEP_SET_ATTR) {
+        return apply_feed_inode(apply, inode);
     }
     if (step->kind != TXN_STEP_PUBLISH) {
         return add_link(apply, step, inode->ino, step->lost_parent,

@@ -157,6 +157,12 @@ struct meta_inode apply_new_inode(const struct apply *apply,
                                   const Gabion__Create *op,
                                   const struct meta_inode *parent);
 
+/* Give that inode its ACLs, and write it. Errors: -EEXIST, -EPERM */
+MUST_CHECK int apply_insert_inode(struct apply *apply,
+                                  const Gabion__Create *op,
+                                  const struct meta_inode *parent,
+                                  struct meta_inode *inode);
+
 /* Set the mode, owner and times that `op` specifies. The caller writes the
  * inode. */
 MUST_CHECK int apply_set_plain(struct apply *apply,
@@ -278,6 +284,11 @@ MUST_CHECK int apply_check_loan(struct meta_db *db,
                                 uint64_t loan);
 /* Whether the op's group allows it: see Op.group_size. */
 MUST_CHECK int apply_check_group(const struct apply *apply);
+
+/* Give the op's session the file's lease, unless a TakeLease would be refused
+ * even if no other session waited for it. */
+MUST_CHECK int apply_add_file_lease(struct apply *apply,
+                                    struct meta_inode *inode);
 
 /* Release the leases of a session that ends. */
 MUST_CHECK int apply_end_leases(struct apply *apply, uint64_t session);

@@ -84,6 +84,31 @@ static int check_file(struct apply *apply,
     return rc != 0 ? rc : apply_check_no_foreign_locks(apply, op->ino);
 }
 
+static int grant(struct apply *apply, struct meta_inode *inode)
+{
+    int rc = inode->lease == META_LEASE_RANGES
+                 ? apply_delete_ranges(apply, inode->ino)
+                 : 0;
+
+    return rc == 0 && inode->lease != apply->op->session
+               ? meta_inode_lease(apply->db, inode, apply->op->session)
+               : rc;
+}
+
+/* A prepared part may be executed after its session has ended. */
+int apply_add_file_lease(struct apply *apply, struct meta_inode *inode)
+{
+    const Gabion__TakeLease op = { .ino = inode->ino };
+    int rc = meta_db_session(apply->db, apply->op->session) != nullptr
+                 ? check_file(apply, &op, inode)
+                 : -ESTALE;
+
+    if (rc != 0) {
+        return apply_is_fatal(rc) ? rc : 0;
+    }
+    return grant(apply, inode);
+}
+
 static int take_locks(struct apply *apply,
                       const Gabion__TakeLease *op,
                       const struct meta_inode *inode)
@@ -114,11 +139,8 @@ int apply_take_lease(struct apply *apply, const Gabion__TakeLease *op)
     }
     rc = op->is_file_lease ? check_file(apply, op, &inode)
                            : check_directory(apply, op, &inode);
-    if (rc == 0 && inode.lease == META_LEASE_RANGES) {
-        rc = apply_delete_ranges(apply, op->ino);
-    }
-    if (rc == 0 && inode.lease != apply->op->session) {
-        rc = meta_inode_lease(apply->db, &inode, apply->op->session);
+    if (rc == 0) {
+        rc = grant(apply, &inode);
     }
     return rc != 0 ? rc : apply_add_attr(apply, &inode);
 }
@@ -142,11 +164,36 @@ static int give_inode(struct apply *apply, uint64_t ino)
                : rc;
 }
 
+/* A prepared part may be about to create a directory with a lease. That lease
+ * must exist before it or its parent's is returned, or slots could move while
+ * the mount relies on it. Errors: -EINPROGRESS */
+static int check_no_mkdir(const struct apply *apply,
+                          const Gabion__GiveLeases *op)
+{
+    struct meta_db *db = apply->db;
+
+    if (db->locks.n == 0 ||
+        meta_db_feature_level(db) < FEATURE_LEVEL_FULL_BATCHES) {
+        return 0;
+    }
+    for (size_t i = 0; i < op->n_ino; i++) {
+        struct meta_inode inode;
+        int rc = meta_lock_on_inode(db, op->ino[i], nullptr)
+                     ? meta_inode_get(db, op->ino[i], &inode)
+                     : 0;
+
+        if (rc != 0 || meta_lock_below(db, op->ino[i], nullptr)) {
+            return apply_is_fatal(rc) ? rc : -EINPROGRESS;
+        }
+    }
+    return 0;
+}
+
 int apply_give_leases(struct apply *apply, const Gabion__GiveLeases *op)
 {
-    int rc = 0;
+    int rc = check_no_mkdir(apply, op);
 
-    if (op->idleness != GABION__IDLENESS__IDLENESS_UNCHANGED) {
+    if (rc == 0 && op->idleness != GABION__IDLENESS__IDLENESS_UNCHANGED) {
         rc = meta_session_rows_set_idle(apply->db, apply->op->session,
                                         op->idleness ==
                                             GABION__IDLENESS__IDLENESS_BEGINS);

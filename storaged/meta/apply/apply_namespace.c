@@ -197,39 +197,50 @@ static int insert_symlink(struct meta_db *db, const Gabion__Create *op)
     return meta_sql_run(insert);
 }
 
+int apply_insert_inode(struct apply *apply,
+                       const Gabion__Create *op,
+                       const struct meta_inode *parent,
+                       struct meta_inode *inode)
+{
+    struct apply_acl acl;
+    int rc = apply_privileges_check(apply, inode);
+
+    if (rc == 0) {
+        rc = apply_privileges_strip(apply, inode);
+    }
+    if (rc == 0) {
+        rc = apply_inherit_acl(apply, parent, op->umask, inode, &acl);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    if (S_ISREG(inode->mode) &&
+        meta_db_feature_level(apply->db) >= FEATURE_LEVEL_WHOLE_FILES) {
+        inode->parent = parent->ino;
+    }
+    if (!op->is_draft) {
+        rc = parents_add(apply->db, inode, parent->ino, &op->name);
+    }
+    if (rc == 0) {
+        rc = meta_inode_insert(apply->db, inode);
+    }
+    if (rc == 0) {
+        rc = apply_write_acl(apply, inode->ino, &acl);
+    }
+    apply_acl_close(&acl);
+    return rc;
+}
+
 static int create_new(struct apply *apply,
                       const Gabion__Create *op,
                       struct meta_inode *parent,
                       const struct meta_dentry *unused)
 {
     struct meta_inode inode = apply_new_inode(apply, op, parent);
-    struct apply_acl acl;
-    int rc = apply_privileges_check(apply, &inode);
+    int rc;
 
     assert(apply_is_reserved(apply->db, op->ino));
-    if (rc == 0) {
-        rc = apply_privileges_strip(apply, &inode);
-    }
-    if (rc == 0) {
-        rc = apply_inherit_acl(apply, parent, op->umask, &inode, &acl);
-    }
-    if (rc != 0) {
-        return rc;
-    }
-    if (S_ISREG(inode.mode) &&
-        meta_db_feature_level(apply->db) >= FEATURE_LEVEL_WHOLE_FILES) {
-        inode.parent = parent->ino;
-    }
-    if (!op->is_draft) {
-        rc = parents_add(apply->db, &inode, parent->ino, &op->name);
-    }
-    if (rc == 0) {
-        rc = meta_inode_insert(apply->db, &inode);
-    }
-    if (rc == 0) {
-        rc = apply_write_acl(apply, inode.ino, &acl);
-    }
-    apply_acl_close(&acl);
+    rc = apply_insert_inode(apply, op, parent, &inode);
     if (rc == -EEXIST) {
         return done_before(apply, op->ino);
     }

@@ -239,6 +239,49 @@ static int do_insert(struct work *work, const Gabion__TxnStep *step)
                : 0;
 }
 
+/* This step writes its inode itself. The previous one has named it, unless a
+ * move of slots has separated the two since the op was deferred. */
+static int do_mkdir(struct work *work, const Gabion__TxnStep *step)
+{
+    struct apply *apply = work->apply;
+    const struct work_inode *parent = find(work, step->create->parent);
+    struct work_inode *made;
+    int rc = get(work, step->ino, &made);
+
+    if (rc == 0) {
+        apply->result->ino = step->ino; /* the op was applied before */
+        return -EEXIST;
+    }
+    if (rc != -ENOENT || parent == nullptr) {
+        return rc != -ENOENT ? rc : -ERR_SLOT_MOVED;
+    }
+    made = add(work, apply_new_inode(apply, step->create, &parent->inode));
+    if (apply->is_trial) {
+        return apply_is_reserved(apply->db, step->ino) ? 0 : -EINVAL;
+    }
+    if (meta_db_session(apply->db, apply->op->session) == nullptr) {
+        made->inode.lease = 0; /* it has ended since the part was prepared */
+    }
+    return apply_insert_inode(apply, step->create, &parent->inode,
+                              &made->inode);
+}
+
+/* No check of a later step depends on these attributes, so a trial omits them.
+ */
+static int do_set_attr(struct work *work, const Gabion__TxnStep *step)
+{
+    struct apply *apply = work->apply;
+    struct work_inode *inode;
+    int rc = get_target(work, step->ino, &inode);
+
+    if (rc != 0 || apply->is_trial) {
+        return rc != 0 ? rc : apply_flags_check_step(step, &inode->inode);
+    }
+    inode->is_changed = true;
+    inode->inode.ctime_ns = apply->op->now_ns;
+    return apply_set_plain(apply, step->set_attr, &inode->inode);
+}
+
 /* The step gives the inode a name in `to`, and takes one in `from` unless that
  * is 0. */
 static int enter_directory(struct work *work,
@@ -263,11 +306,30 @@ static int enter_directory(struct work *work,
     return rc != 0 ? rc : apply_encryption_follow(work->apply, inode, policy);
 }
 
+/* The name must not appear without the data, whose commit may have failed.
+ * Errors: -EUCLEAN */
+static int check_version(const struct apply *apply,
+                         const Gabion__TxnStep *step,
+                         const struct meta_inode *inode)
+{
+    return apply->is_trial && inode->data_version < step->data_version
+               ? -EUCLEAN
+               : 0;
+}
+
+static int take_lease(struct apply *apply,
+                      const Gabion__TxnStep *step,
+                      struct meta_inode *inode)
+{
+    return step->takes_lease && !apply->is_trial
+               ? apply_add_file_lease(apply, inode)
+               : 0;
+}
+
 static int check_link(const struct apply *apply,
                       const Gabion__TxnStep *step,
                       const struct work_inode *inode)
 {
-
     if (meta_retention_bars_link(apply->db, &inode->inode)) {
         return -EPERM;
     }
@@ -288,6 +350,9 @@ static int do_link(struct work *work, const Gabion__TxnStep *step)
     int rc = get(work, step->ino, &inode);
 
     if (rc == 0) {
+        rc = check_version(work->apply, step, &inode->inode);
+    }
+    if (rc == 0) {
         rc = check_link(work->apply, step, inode);
     }
     if (rc == 0 && work->apply->is_trial) { /* the level may rise afterwards */
@@ -305,8 +370,10 @@ static int do_link(struct work *work, const Gabion__TxnStep *step)
     inode->is_changed = true;
     rc = name_edit_link(work->apply, &inode->inode, gained, &step->restores,
                         true);
-    return rc != 0 ? rc
-                   : name_edit_end_draft(work->apply, &inode->inode, false);
+    if (rc == 0) {
+        rc = name_edit_end_draft(work->apply, &inode->inode, false);
+    }
+    return rc != 0 ? rc : take_lease(work->apply, step, &inode->inode);
 }
 
 static int check_drop(struct apply *apply,
@@ -358,6 +425,9 @@ static int do_move(struct work *work, const Gabion__TxnStep *step)
     int rc = get_target(work, step->ino, &inode);
 
     if (rc == 0) {
+        rc = check_version(work->apply, step, &inode->inode);
+    }
+    if (rc == 0) {
         rc = name_edit_check_move(&inode->inode);
     }
     if (rc == 0) {
@@ -371,8 +441,8 @@ static int do_move(struct work *work, const Gabion__TxnStep *step)
         return rc;
     }
     inode->is_changed = true;
-    return name_edit_move(work->apply, &inode->inode, step->parent, lost,
-                          gained);
+    rc = name_edit_move(work->apply, &inode->inode, step->parent, lost, gained);
+    return rc != 0 ? rc : take_lease(work->apply, step, &inode->inode);
 }
 
 /* Add the new file of a Publish. An earlier step must have named it, in the
@@ -451,6 +521,10 @@ static int do_kind(struct work *work, const Gabion__TxnStep *step)
                                                                  : 0;
     case TXN_STEP_PUBLISH:
         return do_publish(work, step);
+    case TXN_STEP_MKDIR:
+        return do_mkdir(work, step);
+    case TXN_STEP_SET_ATTR:
+        return do_set_attr(work, step);
     default:
         return -EINVAL;
     }

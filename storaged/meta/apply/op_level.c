@@ -1,6 +1,7 @@
 /* The feature level and the entry version that an op needs. */
 #include <sys/param.h>
 
+#include "cluster/meta/op.h"
 #include "cluster/meta/session_number.h"
 #include "cluster/validate/validate.h"
 #include "common/crypto/inline_cipher.h"
@@ -210,8 +211,30 @@ static uint32_t level_of_begin(const Gabion__TxnBegin *op)
         (op->create != nullptr && op->create->presets != nullptr));
 }
 
+static bool has_full_batch_step(Gabion__TxnStep *const *steps, size_t n_steps)
+{
+    bool has = false;
+
+    for (size_t i = 0; i < n_steps && !has; i++) {
+        has = steps[i]->kind == TXN_STEP_MKDIR ||
+              steps[i]->kind == TXN_STEP_SET_ATTR ||
+              steps[i]->data_version != 0 || steps[i]->takes_lease;
+    }
+    return has;
+}
+
+static uint32_t level_of_apply(const Gabion__TxnApply *op)
+{
+    return has_full_batch_step(op->step, op->n_step)
+               ? FEATURE_LEVEL_FULL_BATCHES
+               : FEATURE_LEVEL_WHOLE_FILES;
+}
+
 static uint32_t level_of_prepare(const Gabion__TxnPrepare *op)
 {
+    if (has_full_batch_step(op->step, op->n_step)) {
+        return FEATURE_LEVEL_FULL_BATCHES;
+    }
     for (size_t i = 0; i < op->n_step; i++) {
         const Gabion__Publish *publish = op->step[i]->publish;
 
@@ -242,7 +265,8 @@ uint32_t apply_feature_level(const Gabion__Op *op)
 {
     uint32_t level = level_of_body(op);
 
-    return MAX(level, whole_files_if(op->cross_shard != nullptr));
+    return op->cross_shard != nullptr ? MAX(level, op_cross_shard_level(op))
+                                      : level;
 }
 
 /* Level 0 is frozen, so this list is final. */

@@ -62,6 +62,8 @@ int session_limits_check(struct sessions *sessions,
         }
         session = request->op[i]->session;
         n += count_taken(request->op[i]);
+        n += request->op[i]->cross_shard != nullptr &&
+             request->op[i]->cross_shard->takes_lease;
     }
     while ((rc = sessions_use_quota(sessions, session, n)) == -EAGAIN) {
         rc = recount(sessions, shard, session);

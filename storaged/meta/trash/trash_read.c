@@ -293,6 +293,19 @@ static int list_rows(struct meta_reader *reader,
     return rc;
 }
 
+/* Another shard may have an entry in a directory that this one has yet to
+ * create, for the same batch. Errors: -EINPROGRESS */
+static int check_created(struct meta_reader *reader, uint64_t directory)
+{
+    int64_t n = 0;
+    int rc = meta_sql_fetch(&reader->sql,
+                            "SELECT count(*) FROM lock WHERE ino = ?1 AND NOT"
+                            " EXISTS (SELECT 1 FROM inode WHERE ino = ?1)",
+                            SQL_VALUES(directory), &n);
+
+    return rc == 0 && n > 0 ? -EINPROGRESS : rc;
+}
+
 static int serve(struct meta_reader *reader,
                  struct query query,
                  Gabion__ReadTrashReply *reply)
@@ -312,7 +325,8 @@ static int serve(struct meta_reader *reader,
     }
     query.text = one_rule;
     query.after.ino = request->directory;
-    rc = list_rows(reader, &query, reply);
+    rc = check_created(reader, request->directory);
+    rc = rc != 0 ? rc : list_rows(reader, &query, reply);
     for (size_t i = 0; rc == 0 && i < reply->n_rule; i++) {
         rc = list_moves(reader, &query.visibility, reply->rule[i]->ino, reply);
     }

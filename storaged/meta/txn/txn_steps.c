@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
+#include "cluster/meta/op.h"
 #include "proto/wire.h"
 #include "storaged/meta/shard/meta_reply.h"
 #include "storaged/raft/log/raft_types.h"
@@ -64,6 +65,11 @@ static bool add(struct txn_steps *steps,
     added->now_ns = op->now_ns;
     added->held_open = op->held_open;
     txn_step_inherit(added, op);
+    if (op->cross_shard != nullptr &&
+        (step->kind == TXN_STEP_LINK || step->kind == TXN_STEP_MOVE)) {
+        added->data_version = op_required_version(op);
+        added->takes_lease = op->cross_shard->takes_lease && !op->is_late;
+    }
     steps->parts[steps->n++] = (uint8_t)part;
     return true;
 }
@@ -186,11 +192,31 @@ static size_t list_rename(const Gabion__Rename *op,
     return 4;
 }
 
+static size_t list_mkdir(Gabion__Create *op,
+                         Gabion__TxnStep ret_steps[OP_STEPS_MAX])
+{
+    ret_steps[0] = new_name_step(op->parent, &op->name, op->ino, S_IFDIR);
+    ret_steps[1] = inode_step(TXN_STEP_MKDIR, op->ino, S_IFDIR);
+    ret_steps[1].mismatch = 0; /* the inode does not exist yet */
+    ret_steps[1].create = op;
+    return 2;
+}
+
 static size_t list_steps(const Gabion__Op *op,
                          Gabion__TxnStep ret_steps[OP_STEPS_MAX])
 {
     uint32_t type = op->cross_shard->type;
 
+    if (op->body_case == GABION__OP__BODY_CREATE) {
+        return list_mkdir(op->create, ret_steps);
+    }
+    if (op->body_case == GABION__OP__BODY_SET_ATTR) {
+        ret_steps[0] =
+            inode_step(TXN_STEP_SET_ATTR, op->set_attr->ino, S_IFDIR);
+        ret_steps[0].set_attr = op->set_attr;
+        ret_steps[0].writer = op->writer;
+        return 1;
+    }
     if (op->body_case == GABION__OP__BODY_RENAME) {
         return list_rename(op->rename, type, ret_steps);
     }

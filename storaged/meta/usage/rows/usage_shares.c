@@ -2,8 +2,10 @@
 
 #include <errno.h>
 
+#include "common/feature.h"
 #include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/meta/db/meta_inode.h"
+#include "storaged/meta/db/meta_lock.h"
 
 /* Limits of one op, for which other ops wait: the shares that it cleans, and
  * its passes over the dirty ones. */
@@ -191,14 +193,28 @@ int usage_shares_roll_up(struct meta_db *db, const Gabion__ChangeUsage *op)
     return rc != 0 ? rc : roll_up_dirty(db);
 }
 
+/* Another shard may have moved files into a directory that this one has yet to
+ * create, for the same batch. Errors: -EAGAIN */
+static int check_created(struct meta_db *db, uint64_t directory)
+{
+    struct meta_inode inode;
+    int rc = meta_db_feature_level(db) >= FEATURE_LEVEL_FULL_BATCHES &&
+                     meta_lock_on_inode(db, directory, nullptr)
+                 ? meta_inode_get(db, directory, &inode)
+                 : 0;
+
+    return rc == -ENOENT ? -EAGAIN : rc;
+}
+
 int usage_shares_deliver(struct meta_db *db, const Gabion__ChangeUsage *op)
 {
     int rc = 0;
 
-    for (size_t i = 0; i < op->n_share; i++) {
-        if (!meta_db_owns(db, op->share[i]->directory)) {
-            return -EAGAIN;
-        }
+    for (size_t i = 0; rc == 0 && i < op->n_share; i++) {
+        uint64_t directory = op->share[i]->directory;
+
+        rc = meta_db_owns(db, directory) ? check_created(db, directory)
+                                         : -EAGAIN;
     }
     for (size_t i = 0; rc == 0 && i < op->n_share; i++) {
         const struct usage_share share = decode(op->share[i]);

@@ -364,7 +364,8 @@ static void submit(Gabion__Op__BodyCase which,
     cross.type = subject.type;
     op.cross_shard =
         w.level >= FEATURE_LEVEL_WHOLE_FILES && one_in(2) ? &cross : nullptr;
-    if (validate_op(&op, nullptr) != 0) {
+    if (validate_op(&op, nullptr) != 0 ||
+        (op.cross_shard != nullptr && op_cross_shard_level(&op) > w.level)) {
         op.cross_shard = nullptr;
     }
     if (validate_op(&op, nullptr) != 0 || apply_feature_level(&op) > w.level) {
