@@ -383,13 +383,13 @@ static int link_named(struct client *client,
                                   : rc;
 }
 
-/* Only the draft's shard can check its data version. A draft that the shard
- * already has would be freed during a long outage, so its name cannot be
- * promised (W1). */
+/* A draft that the shard already has would be freed during a long outage, so
+ * its name cannot be promised (W1). */
 static bool may_defer_link(struct client *client, const Gabion__Link *body)
 {
-    return meta_client_shard(client->meta, body->parent) ==
-               meta_client_shard(client->meta, body->ino) &&
+    return leases_can_check_version(
+               client->leases, (const uint64_t[]){ body->parent, body->ino },
+               2) &&
            session_last_deferred_on(client->session, body->ino, UINT64_MAX) !=
                0;
 }

@@ -245,18 +245,8 @@ static int exchange(struct client *client, struct rename *rename)
     return rc != 0 ? rc : submit_rename(client, rename, RENAME_EXCHANGE);
 }
 
-static bool is_in_one_shard(const struct client *client,
-                            const struct rename *rename)
-{
-    uint32_t shard = meta_client_shard(client->meta, rename->parent);
-
-    return meta_client_shard(client->meta, rename->new_parent) == shard &&
-           meta_client_shard(client->meta, rename->source) == shard &&
-           meta_client_shard(client->meta, rename->target) == shard;
-}
-
-/* A rename across shards cannot check the data version, so its file's commit is
- * never deferred. Errors: as leases_apply() and file_prepare_name() */
+/* Unless the shards check the data version, the file's commit is not deferred.
+ * Errors: as leases_apply() and file_prepare_name() */
 static int prepare_replace(struct client *client,
                            struct rename *rename,
                            Gabion__Rename *body)
@@ -267,11 +257,27 @@ static int prepare_replace(struct client *client,
 
     assert(rename->target != 0);
     if (rc == 0 && rename->is_regular) {
+        const uint64_t inos[] = { rename->parent, rename->new_parent,
+                                  rename->source, rename->target };
+
         rc = sync_source(client, body->ino,
-                         is_in_one_shard(client, rename) ? &body->data_version
-                                                         : nullptr);
+                         leases_can_check_version(client->leases, inos,
+                                                  sizeof inos / sizeof *inos)
+                             ? &body->data_version
+                             : nullptr);
     }
     return rc;
+}
+
+/* The moved inode if it is outside the new directory's shard; otherwise the old
+ * directory. Either may make the rename cross shards. */
+static uint64_t find_origin(const struct client *client,
+                            const struct rename *rename)
+{
+    return meta_client_shard(client->meta, rename->source) !=
+                   meta_client_shard(client->meta, rename->new_parent)
+               ? rename->source
+               : rename->parent;
 }
 
 /* Rename under leases, taking them first if that is likely to pay off.
@@ -296,7 +302,7 @@ static int rename_locally(struct client *client,
     leases_prepare_inode(leases, rename->source, rename->parent,
                          rename->new_parent);
     leases_prepare_inode(leases, rename->target, rename->new_parent,
-                         rename->new_parent);
+                         find_origin(client, rename));
     inode_move_name(client->inodes, rename->source, rename->parent,
                     rename->new_parent);
     if (flags == 0 && rename->target != 0) {

@@ -9,9 +9,6 @@
 
 #include "client/lease/leases_internal.h"
 
-/* Nothing is leased ahead while a shard has granted this many leases. */
-constexpr unsigned LEASES_MAX = 65536;
-
 /* Number of inodes that one request considers. */
 constexpr unsigned CANDIDATES_MAX = 1024;
 
@@ -56,16 +53,18 @@ static size_t choose(struct leases *leases,
                      struct lease **ret_leases)
 {
     uint32_t shard = meta_client_shard(leases->config.meta, wish->ino);
+    /* Across shards, every file that is moved or replaced needs a lease. */
+    enum name_near files =
+        lease_is_crossing(leases, shard) ? NAME_NEAR_FILES : NAME_NEAR_SIBLINGS;
     uint64_t near[CANDIDATES_MAX];
     size_t n_near = 0;
     size_t n = 0;
 
     if (max > 0 && lease_table_count(leases->table, shard) < LEASES_MAX) {
-        n_near =
-            name_cache_near(leases->config.names, wish->ino,
-                            wish->kind == LEASE_FILE ? NAME_NEAR_SIBLINGS
-                                                     : NAME_NEAR_DIRECTORIES,
-                            CANDIDATES_MAX, near);
+        n_near = name_cache_near(
+            leases->config.names, wish->ino,
+            wish->kind == LEASE_FILE ? files : NAME_NEAR_DIRECTORIES,
+            CANDIDATES_MAX, near);
     }
     for (size_t i = 0; i < n_near && n < max; i++) {
         if (!inode_info_of(leases->config.inodes, near[i]).is_owned &&

@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <sys/stat.h>
 
+#include "cluster/meta/op.h"
 #include "common/clock.h"
 #include "common/file_flags.h"
 #include "common/op_flags.h"
@@ -163,8 +164,8 @@ static bool may_move(const struct leases *leases,
                : !needs_shard(leases, moved->ino);
 }
 
-/* Only a shard that holds all the inodes can check the data version. Across
- * shards, the file and its data must therefore be committed. */
+/* Unless the data version is checked, the file and its data must be committed.
+ */
 static bool may_replace(const struct leases *leases,
                         const Gabion__Rename *rename,
                         const struct rename_ends *ends)
@@ -174,7 +175,7 @@ static bool may_replace(const struct leases *leases,
                !S_ISDIR(ends->victim.type) &&
                !needs_shard(leases, ends->victim.ino);
 
-    if (may && !lease_is_in_one_shard(leases, ends->inos, ends->n_inos)) {
+    if (may && !leases_can_check_version(leases, ends->inos, ends->n_inos)) {
         may = session_last_deferred_on(leases->config.session, rename->ino,
                                        UINT64_MAX) == 0;
     }
@@ -277,33 +278,60 @@ bool leases_can_rename(struct leases *leases, const Gabion__Rename *rename)
     return can;
 }
 
+/* List the existing inodes that the op affects, as far as they are cached.
+ * Returns their number; 0 if its directory is not leased. */
+static size_t list_inodes(struct leases *leases,
+                          const Gabion__Op *op,
+                          uint64_t ret_inos[SESSION_OP_INODES_MAX])
+{
+    uint64_t directory = 0;
+    uint64_t subject = lease_op_subject(op, &directory);
+    bool is_rename = op->body_case == GABION__OP__BODY_RENAME;
+    size_t n = 0;
+
+    if (directory == 0) {
+        ret_inos[0] = subject;
+        return 1;
+    }
+    if (!leases_has(leases, directory)) {
+        return 0;
+    }
+    ret_inos[n++] = directory;
+    if (is_rename || op->body_case == GABION__OP__BODY_LINK) {
+        ret_inos[n++] = subject;
+    }
+    if (is_rename || op->body_case == GABION__OP__BODY_UNLINK) {
+        n += leases_find(leases, directory, (char *)op_entry_name(op)->data,
+                         &ret_inos[n]) == 0;
+    }
+    if (is_rename) {
+        n += leases_find(leases, subject, (char *)op->rename->new_name.data,
+                         &ret_inos[n]) == 0;
+    }
+    return n;
+}
+
 /* Wait until the op's shard may get promises (W5). An op across shards can join
  * the queue of any of them. Errors: those of session_order_await_turn() */
 static int await_turn(struct leases *leases, const Gabion__Op *op)
 {
     struct meta_client *meta = leases->config.meta;
     uint32_t open = session_order_get(leases->config.session).shard;
-    uint64_t first = 0;
-    uint64_t second = lease_op_subject(op, &first);
-    uint64_t named = 0;
-    const ProtobufCBinaryData *name =
-        op->body_case == GABION__OP__BODY_UNLINK   ? &op->unlink->name
-        : op->body_case == GABION__OP__BODY_RENAME ? &op->rename->name
-                                                   : nullptr;
-    uint32_t shard;
+    uint64_t inos[SESSION_OP_INODES_MAX];
+    size_t n = list_inodes(leases, op, inos);
+    bool joins_open;
 
-    if (first != 0 && !leases_has(leases, first)) {
+    if (n == 0) {
         return 0;
     }
-    shard = meta_client_shard(meta, first != 0 ? first : second);
-    if (shard != open &&
-        ((second != 0 && meta_client_shard(meta, second) == open) ||
-         (name != nullptr &&
-          leases_find(leases, first, (char *)name->data, &named) == 0 &&
-          meta_client_shard(meta, named) == open))) {
-        shard = open;
+    joins_open =
+        open != SESSION_NO_SHARD && lease_may_ride(leases, op, inos, n);
+    for (size_t i = 0; i < n && !joins_open; i++) {
+        joins_open = meta_client_shard(meta, inos[i]) == open;
     }
-    return session_order_await_turn(leases->config.session, shard);
+    return session_order_await_turn(
+        leases->config.session,
+        joins_open ? open : meta_client_shard(meta, inos[0]));
 }
 
 /* A deferred op has taken the last name of the regular file. */

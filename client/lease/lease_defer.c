@@ -9,7 +9,6 @@
 #include <errno.h>
 #include <sys/stat.h>
 
-#include "cluster/meta/ino.h"
 #include "cluster/meta/root_only.h"
 #include "cluster/meta/session_number.h"
 
@@ -28,85 +27,15 @@ bool lease_is_in_one_shard(const struct leases *leases,
     return true;
 }
 
-/* No other mount's lease may block an op that crosses shards, because a shard
- * detects only the deadlocks within itself. */
 bool lease_can_defer(const struct leases *leases,
                      const uint64_t *inos,
                      size_t n_inos)
 {
-    bool can = true;
-
     if (n_inos > 0 && meta_client_is_mirrored(leases->config.meta, inos[0])) {
         return false; /* the lease is older than the mirror */
     }
-    if (lease_is_in_one_shard(leases, inos, n_inos)) {
-        return true;
-    }
-    for (size_t i = 0; can && i < n_inos; i++) {
-        Gabion__Attr attr;
-
-        can = ino_realm(inos[i]) == ino_realm(inos[0]) &&
-              (name_cache_is_leased(leases->config.names, inos[i]) ||
-               lease_own_attr(leases, inos[i], &attr) == 0);
-    }
-    return can;
-}
-
-/* The inode gets a name in the directory. If that is in another shard, a recall
- * of it does not flush the inode's later changes, so the inode needs a lease of
- * its own to stay owned. Errors: -ERR_NEEDS_SHARD */
-static int add_name(struct leases *leases,
-                    uint64_t ino,
-                    uint64_t directory,
-                    uint32_t *ret_type)
-{
-    struct inode_table *inodes = leases->config.inodes;
-    Gabion__Attr attr;
-
-    if (name_cache_is_leased(leases->config.names, ino)) {
-        *ret_type = S_IFDIR;
-        return 0;
-    }
-    if (lease_own_attr(leases, ino, &attr) != 0) {
-        return -ERR_NEEDS_SHARD;
-    }
-    *ret_type = attr.mode & S_IFMT;
-    return lease_is_same_shard(leases, ino, directory) ||
-                   inode_info_of(inodes, ino).has_file_lease ||
-                   (inode_try_disown(inodes, ino) &&
-                    lease_locks_may_cross(leases, ino, directory))
-               ? 0
-               : -ERR_NEEDS_SHARD;
-}
-
-/* Defer a Link, Unlink or Rename. Errors: -ERR_NEEDS_SHARD; those of
- * session_defer() */
-static int defer_across(struct leases *leases,
-                        const Gabion__Op *op,
-                        const uint64_t *inos,
-                        size_t n_inos)
-{
-    Gabion__CrossShard cross = GABION__CROSS_SHARD__INIT;
-    uint64_t dirty_since[SHARDS_MAX];
-    Gabion__Op copy = *op;
-    Gabion__Rename rename;
-    int rc = 0;
-
-    if (op->body_case == GABION__OP__BODY_LINK) {
-        rc = add_name(leases, op->link->ino, op->link->parent, &cross.type);
-    } else if (op->body_case == GABION__OP__BODY_RENAME) {
-        rename = *op->rename;
-        rename.data_version = 0; /* it replaces only with committed data */
-        copy.rename = &rename;
-        rc = add_name(leases, rename.ino, rename.new_parent, &cross.type);
-    }
-    if (rc != 0) {
-        return rc;
-    }
-    copy.cross_shard = &cross;
-    file_store_dirty_since(leases->config.files, dirty_since);
-    return session_defer(leases->config.session, &copy, inos, n_inos,
-                         UINT64_MAX, dirty_since);
+    return lease_is_in_one_shard(leases, inos, n_inos) ||
+           lease_may_cross(leases, inos, n_inos);
 }
 
 /* A replaced name keeps its cookie. A batch across shards may add its names in
@@ -143,14 +72,15 @@ static int enqueue(struct leases *leases,
     int rc = lease_can_defer(leases, inos, n_inos)
                  ? inode_defer(leases->config.inodes, inos, n_inos)
                  : -ERR_NEEDS_SHARD;
+    bool crosses = !lease_is_in_one_shard(leases, inos, n_inos) ||
+                   lease_may_ride(leases, op, inos, n_inos);
 
     if (rc != 0) {
         return rc;
     }
-    rc = lease_is_in_one_shard(leases, inos, n_inos)
-             ? session_defer(leases->config.session, op, inos, n_inos,
-                             UINT64_MAX, nullptr)
-             : defer_across(leases, op, inos, n_inos);
+    rc = crosses ? lease_defer_across(leases, op, inos, n_inos)
+                 : session_defer(leases->config.session, op, inos, n_inos,
+                                 UINT64_MAX, nullptr);
     if (rc != 0) {
         inode_deferred_done(leases->config.inodes, inos, n_inos);
         return rc == -EAGAIN ? -ERR_NEEDS_SHARD : rc;
@@ -161,7 +91,7 @@ static int enqueue(struct leases *leases,
          i < n_inos && op->body_case != GABION__OP__BODY_NOTE_CLOSES; i++) {
         inode_note_edit(leases->config.inodes, inos[i], op->now_ns);
     }
-    predict_cookie(leases, op, !lease_is_in_one_shard(leases, inos, n_inos));
+    predict_cookie(leases, op, crosses);
     return 0;
 }
 

@@ -86,7 +86,8 @@ void leases_prepare_inode(struct leases *leases,
 
     if (!S_ISDIR(info.mode) && info.mode != 0 &&
         (info.n_links > 1 || !lease_is_same_shard(leases, ino, parent) ||
-         !lease_is_same_shard(leases, ino, new_parent))) {
+         !lease_is_same_shard(leases, ino, new_parent) ||
+         lease_has_ride(leases, ino))) {
         (void)leases_acquire_inode(leases, ino);
     }
 }

@@ -375,6 +375,9 @@ void leases_op_rejected(struct leases *leases, const Gabion__Op *op, int rc)
         inode_recall(leases->config.inodes, subject);
     }
     if (op->body_case == GABION__OP__BODY_RENAME) {
+        if (op->cross_shard != nullptr && op->cross_shard->takes_lease) {
+            leases_forget_locked(leases, op->rename->ino);
+        }
         inode_recall(leases->config.inodes, op->rename->ino);
     }
     if (op->body_case == GABION__OP__BODY_RENAME && op->rename->replaces != 0) {

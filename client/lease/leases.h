@@ -201,7 +201,7 @@ MUST_CHECK int leases_prepare(struct leases *leases,
                               const char *name);
 
 /* Call after leases_prepare() has succeeded, before the inode loses the name or
- * moves to `new_parent` (otherwise equal to `parent`). Calls
+ * moves. `new_parent` is the op's other end, if any, or else `parent`. Calls
  * leases_acquire_inode() if the change can be deferred only for an owned inode.
  * `ino` may be 0. */
 void leases_prepare_inode(struct leases *leases,
@@ -226,6 +226,11 @@ bool leases_has(struct leases *leases, uint64_t directory);
 MUST_CHECK int leases_apply(struct leases *leases,
                             Gabion__Op op,
                             Gabion__Attr *ret_attr);
+
+/* Whether a deferred op on these inodes can require a data version. */
+bool leases_can_check_version(const struct leases *leases,
+                              const uint64_t *inos,
+                              size_t n_inos);
 
 /* Whether leases_apply() would succeed now. Ignores `data_version`. */
 bool leases_can_rename(struct leases *leases, const Gabion__Rename *rename);

@@ -34,6 +34,10 @@ constexpr int LEASE_SETTLE_MS = 1000;
 /* Maximum number of leases that one message takes. */
 constexpr unsigned LEASE_REQUEST_MAX = 256;
 
+/* A shard that has granted this many leases is asked only for those that a call
+ * needs. */
+constexpr unsigned LEASES_MAX = 65536;
+
 /* The thread that returns the leases that one shard has recalled. */
 struct lease_returner {
     struct leases *leases REBUILT; /* borrowed */
@@ -90,6 +94,7 @@ struct leases {
     struct uncovered_files uncovered REBUILT;
     struct covered_locks covered REBUILT;
     _Atomic int64_t file_granted_ms REBUILT; /* see leases_has_new_file() */
+    _Atomic int64_t crossing_until_ms[SHARDS_MAX] HINT; /* lease_across.c */
 
     pthread_mutex_t lock; /* guards what follows */
     bool is_stopping TRANSIENT;
@@ -191,6 +196,33 @@ int lease_set_attr(struct leases *leases,
                    Gabion__Op op,
                    Gabion__Attr *ret_attr);
 int lease_change_xattr(struct leases *leases, Gabion__Op op);
+
+/* lease_across.c ---------------------------------------------------------- */
+
+/* Whether the mount owns all the inodes, so that no other mount's lease can
+ * block an op on them in a batch. */
+bool lease_may_cross(const struct leases *leases,
+                     const uint64_t *inos,
+                     size_t n_inos);
+
+/* Whether an op between this shard and another has just been deferred. */
+bool lease_is_crossing(const struct leases *leases, uint32_t shard);
+
+/* Whether ops of the inode's shard may now ride in the queue of another. */
+bool lease_has_ride(const struct leases *leases, uint64_t ino);
+
+/* Whether this op, which affects `inos`, may do so. */
+bool lease_may_ride(const struct leases *leases,
+                    const Gabion__Op *op,
+                    const uint64_t *inos,
+                    size_t n_inos);
+
+/* session_defer() for an op that crosses shards or rides. change_lock must be
+ * held. Errors: -ERR_NEEDS_SHARD; those of session_defer() */
+MUST_CHECK int lease_defer_across(struct leases *leases,
+                                  const Gabion__Op *op,
+                                  const uint64_t *inos,
+                                  size_t n_inos);
 
 /* lease_locks.c ----------------------------------------------------------- */
 

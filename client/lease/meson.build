@@ -1,5 +1,6 @@
 client_sources += files(
   'announcer.c',
+  'lease_across.c',
   'lease_ahead.c',
   'lease_attrs.c',
   'lease_changes.c',

@@ -285,13 +285,14 @@ uint64_t session_last_deferred_on(struct session *session,
  *
  * `dirty_since` is NULL unless the op has Op.cross_shard. Such an op joins the
  * queue of one shard, the *carrier*, to which its other shards are diverted
- * meanwhile. `dirty_since` has, by shard, the position of the oldest
- * uncommitted data, or UINT64_MAX if there is none.
+ * meanwhile. With CrossShard.takes_lease, that is the shard of its file.
+ * `dirty_since` has, by shard, the position of the oldest uncommitted data, or
+ * UINT64_MAX if there is none.
  *
  * Errors: -EAGAIN submit the op directly instead: the queue is full; the op
  * cannot be promised (session_promise.h, session_order.h); the ops after `last`
- * may be in flight, or it is 0; more than one of the shards has pending work.
- * -ENOMEM */
+ * may be in flight, or it is 0; more than one of the shards has pending work,
+ * or one has too low a feature level. -ENOMEM */
 MUST_CHECK int session_defer(struct session *session,
                              const Gabion__Op *op,
                              const uint64_t *inos,

@@ -1,4 +1,4 @@
-/* Choosing the queue of a deferred op that involves several shards.
+/* Choosing the queue of a deferred op with Op.cross_shard.
  *
  * Each shard must get the mount's changes in call order, and queues are sent
  * independently of each other. So such an op joins one queue, the *carrier*.
@@ -12,6 +12,10 @@
  * An op that these rules exclude is submitted directly, after a flush that ends
  * all diversions. */
 #include <errno.h>
+#include <sys/param.h>
+
+#include "cluster/meta/op.h"
+#include "common/feature.h"
 
 #include "client/meta/session_impl.h"
 
@@ -35,12 +39,48 @@ static bool require(uint32_t *queue, uint32_t required)
     return is_possible;
 }
 
+/* A program goes on in the shard that had the last turn, so the op stays there
+ * if it can. While that shard is open, no other may take it. */
+static uint32_t prefer_locked(const struct session *session,
+                              const struct deferred *deferred)
+{
+    uint32_t last = session->turn.shard;
+    bool stays = session->turn.n_holds > 0;
+
+    for (size_t i = 0; i < deferred->n_shards; i++) {
+        stays = stays || deferred->shards[i] == last;
+    }
+    return stays && session_order_admits_locked(session, last)
+               ? last
+               : deferred->shards[0];
+}
+
+/* A lease must exist when its op has the reply, so that its return cannot
+ * overtake it. Only the carrier has executed its part by then. */
+static uint32_t queue_for_lease(const struct session *session,
+                                const Gabion__Op *op)
+{
+    if (!op->cross_shard->takes_lease) {
+        return NO_QUEUE;
+    }
+    return meta_client_shard(session->config.meta,
+                             op->body_case == GABION__OP__BODY_LINK
+                                 ? op->link->ino
+                                 : op->rename->ino);
+}
+
+static bool has_level(const struct session_shard *shard, const Gabion__Op *op)
+{
+    return op_cross_shard_level(op) <=
+           MAX(shard->feature_level, FEATURE_LEVEL_FLOOR);
+}
+
 int session_divert_choose_locked(const struct session *session,
                                  const struct deferred *deferred,
                                  const uint64_t *dirty_since,
-                                 uint32_t *index)
+                                 uint32_t *ret_index)
 {
-    uint32_t queue = NO_QUEUE;
+    uint32_t queue = queue_for_lease(session, deferred->op);
     bool is_possible = true;
 
     for (size_t at = 0; is_possible && at < deferred->n_shards; at++) {
@@ -48,7 +88,8 @@ int session_divert_choose_locked(const struct session *session,
         const struct session_shard *shard = &session->shards[i];
 
         if (session_queue_is_stuck_locked(shard) ||
-            session_overdue_ms_locked(shard) > SESSION_SLOW_MS) {
+            session_overdue_ms_locked(shard) > SESSION_SLOW_MS ||
+            !has_level(shard, deferred->op)) {
             return -EAGAIN;
         }
         if (shard->n_deferred > 0 || shard->is_sending ||
@@ -59,8 +100,10 @@ int session_divert_choose_locked(const struct session *session,
             is_possible = require(&queue, shard->diversion.carrier);
         }
     }
-    *index = queue != NO_QUEUE ? queue : *index;
-    return is_possible ? 0 : -EAGAIN;
+    *ret_index = queue != NO_QUEUE ? queue : prefer_locked(session, deferred);
+    return is_possible && has_level(&session->shards[*ret_index], deferred->op)
+               ? 0
+               : -EAGAIN;
 }
 
 void session_divert_begin_locked(struct session *session,

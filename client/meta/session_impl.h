@@ -508,13 +508,12 @@ MUST_CHECK int session_relocate_conflict(struct session *session,
 /* session_divert.c -----------------------------------------------------------
  */
 
-/* Choose the queue of an op that involves several shards. `*index` is
- * the preferred one on entry. `dirty_since`: as in session_defer().
- * Errors: -EAGAIN no queue may take the op */
+/* Choose the queue of an op with Op.cross_shard. `dirty_since`: as in
+ * session_defer(). Errors: -EAGAIN no queue may take the op */
 MUST_CHECK int session_divert_choose_locked(const struct session *session,
                                             const struct deferred *deferred,
                                             const uint64_t *dirty_since,
-                                            uint32_t *index);
+                                            uint32_t *ret_index);
 
 /* Record that the op has joined the queue `index`; that it has left it. */
 void session_divert_begin_locked(struct session *session,

@@ -352,7 +352,9 @@ int session_defer(struct session *session,
             meta_client_shard(session->config.meta, inos[i]);
     }
     (void)pthread_mutex_lock(&session->lock);
-    rc = session_divert_choose_locked(session, deferred, dirty_since, &index);
+    rc = dirty_since != nullptr ? session_divert_choose_locked(
+                                      session, deferred, dirty_since, &index)
+                                : 0;
     if (rc == 0) {
         rc = enqueue_locked(session, &session->shards[index], deferred, last);
     }

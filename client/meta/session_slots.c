@@ -65,6 +65,9 @@ void session_resubmit(struct session *session,
 
     op.session = 0;
     op.depends_on = 0;
+    if (op.body_case == GABION__OP__BODY_CREATE) {
+        op.cross_shard = nullptr; /* it may need a plan by now */
+    }
     rc =
         session_submit_routed(session, deferred->inos[0], &submission, &result);
     ret_result->error = -rc;

@@ -84,6 +84,7 @@ void name_cache_note(struct name_cache *cache,
 /* The inodes that a program which has reached one inode probably needs next. */
 enum name_near {
     NAME_NEAR_SIBLINGS,    /* the non-directories beside it */
+    NAME_NEAR_FILES,       /* also those below ancestors that are in use */
     NAME_NEAR_DATA,        /* the non-empty files of the tree being read */
     NAME_NEAR_DIRECTORIES, /* below it, and in ancestors that are in use */
 };

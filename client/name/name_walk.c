@@ -123,7 +123,7 @@ static bool is_wanted(const struct search *search,
         meta_client_shard(search->cache->config.meta, ino) != search->shard) {
         return false;
     }
-    if (search->kind == NAME_NEAR_SIBLINGS) {
+    if (search->kind == NAME_NEAR_SIBLINGS || search->kind == NAME_NEAR_FILES) {
         return !S_ISDIR(entry->target.type);
     }
     if (search->kind != NAME_NEAR_DIRECTORIES) {
@@ -269,6 +269,13 @@ static bool is_in_use(const struct name_cache *cache,
            inode_info_of(cache->config.inodes, dir->ino).n_open > 0;
 }
 
+/* As is_in_use(), for a program that has leased a subdirectory already. */
+static bool was_in_use(const struct name_dir *dir)
+{
+    return dir->cover == NAME_LEASED ||
+           clock_mono_ms() < dir->usage.child_until_ms;
+}
+
 /* A reader has gone from one entry to the other, which may be in different
  * directories by now. The order with the most steps in a row is expected. */
 static void note_step(struct name_cache *cache, entry_ref from, entry_ref to)
@@ -339,6 +346,7 @@ static void search_around(struct search *search, uint64_t ino)
 {
     bool is_for_leases =
         search->kind == NAME_NEAR_DIRECTORIES && !search->is_for_listing;
+    bool is_for_files = search->kind == NAME_NEAR_FILES;
     bool is_tree = search->kind != NAME_NEAR_SIBLINGS;
     unsigned n_levels = search->kind == NAME_NEAR_DATA
                             ? count_walked(search->cache, ino)
@@ -350,7 +358,8 @@ static void search_around(struct search *search, uint64_t ino)
         size_t n_left;
 
         if (start == nullptr ||
-            (is_for_leases && !is_in_use(search->cache, start->dir, ino))) {
+            (is_for_leases && !is_in_use(search->cache, start->dir, ino)) ||
+            (is_for_files && !was_in_use(start->dir))) {
             return;
         }
         n_left = start->dir->n_listed + start->dir->n_unlisted;
@@ -383,6 +392,15 @@ size_t name_cache_near(struct name_cache *cache,
     search.inos = ret_inos;
     search.shard = meta_client_shard(cache->config.meta, ino);
     NAME_CACHE_GUARD(cache);
+    const struct name_entry *start =
+        kind == NAME_NEAR_FILES ? find_start(cache, ino) : nullptr;
+
+    if (start != nullptr) { /* its siblings come first */
+        search.kind = NAME_NEAR_SIBLINGS;
+        search_around(&search, ino);
+        search.kind = kind;
+        ino = start->dir->ino;
+    }
     descend(&search, (struct name_target){ ino, S_IFDIR });
     search_around(&search, ino);
     return search.n;

@@ -53,6 +53,8 @@ simulation = executable('simulation', sim_sources, include_directories: root, ex
   dependencies: [protobuf_c, isal, jansson, sqlite3, fast_linker])
 alias_target('simulate', simulation, image)
 test('patterns', simulation, args: ['--patterns', '*', '1'], depends: image, suite: 'simulation', timeout: 600)
+test('staging_patterns', simulation, args: ['--patterns', '*', '--set', 'patterns.staging=1', '--set', 'shape.shards=2', '1'],
+  depends: image, suite: 'simulation', timeout: 600)
 # With the sanitizers, a run takes five times as long, and each process 90 MB more. scripts/soak runs more seeds.
 if get_option('b_sanitize') == 'none'
   test('fixed_seeds', files('fixed_seeds.sh'), args: meson.project_build_root(), depends: [simulation, image],

@@ -5,6 +5,7 @@
 #include <assert.h>
 #include <errno.h>
 
+#include "cluster/meta/op.h"
 #include "cluster/validate/validate.h"
 #include "tests/sim/mount/shards_sim.h"
 #include "tests/sim/mount/thread_sim.h"
@@ -64,9 +65,11 @@ static bool lacks_participant(const Gabion__SubmitRequest *request)
         } else if (op->body_case == GABION__OP__BODY_LINK) {
             inos[0] = op->link->parent;
             inos[1] = inos[2] = op->link->ino;
-        } else {
+        } else if (op->body_case == GABION__OP__BODY_UNLINK) {
             inos[0] = op->unlink->parent;
             inos[1] = inos[2] = op->unlink->ino;
+        } else {
+            inos[0] = inos[1] = inos[2] = op_home(op);
         }
         for (size_t j = 0; j < 3; j++) {
             lacks = lacks || !shards_sim_serves(inos[j]);

@@ -197,6 +197,26 @@ static Gabion__OpResult *read_receipt(uint32_t shard, const Gabion__Op *probe)
     return new_result(ESTALE);
 }
 
+/* What CrossShard.takes_lease adds to an op that has succeeded. */
+static void add_lease(struct known_session *known, const Gabion__Op *op)
+{
+    Gabion__TakeLease body = GABION__TAKE_LEASE__INIT;
+    Gabion__Op take = GABION__OP__INIT;
+    Gabion__OpResult *result;
+
+    body.ino = op->body_case == GABION__OP__BODY_LINK ? op->link->ino
+                                                      : op->rename->ino;
+    body.is_file_lease = true;
+    take.session = op->session;
+    take.acked = known->sequence++;
+    take.sequence = known->sequence;
+    take.body_case = GABION__OP__BODY_TAKE_LEASE;
+    take.take_lease = &body;
+    result = apply(&take);
+    assert(result->error == 0);
+    gabion__op_result__free_unpacked(result, NULL);
+}
+
 static Gabion__OpResult *submit_now(uint32_t shard, const Gabion__Op *op)
 {
     struct known_session *known = NULL;
@@ -240,6 +260,10 @@ static Gabion__OpResult *submit_now(uint32_t shard, const Gabion__Op *op)
         return result;
     }
     known->sequence++;
+    if (result->error == 0 && op->cross_shard != NULL &&
+        op->cross_shard->takes_lease && !op->is_late) {
+        add_lease(known, op);
+    }
     hide_far(shard, result);
     results_sim_keep(&place->results, op->sequence, result);
     known->is_gone = op->body_case == GABION__OP__BODY_CLOSE_SESSION;

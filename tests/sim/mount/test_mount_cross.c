@@ -12,6 +12,7 @@
 #include <check.h>
 
 #include "cluster/meta/ino.h"
+#include "cluster/meta/op.h"
 #include "tests/lib/mount_sim_request.h"
 #include "tests/run_suite.h"
 #include "tests/sim/mount/calls_sim.h"
@@ -34,6 +35,7 @@ static struct mount_sim *other;
 static struct {
     size_t n_messages;
     size_t n_crossing;             /* ops */
+    size_t n_versioned;            /* those that require a data version */
     size_t n_crossing_at_commit;   /* before the last commit of data */
     int64_t last_ns[N_SHARDS];     /* time of the latest change of a name */
     size_t n_reordered;            /* changes that were sent after later ones */
@@ -80,6 +82,8 @@ static void see_name(const Gabion__Op *op, uint64_t directory)
 static uint64_t see(const Gabion__Op *op)
 {
     seen.n_crossing += op->cross_shard != nullptr;
+    seen.n_versioned +=
+        op->cross_shard != nullptr && op_required_version(op) != 0;
     switch (op->body_case) {
     case GABION__OP__BODY_CREATE:
         see_name(op, op->create->parent);
@@ -284,8 +288,7 @@ START_TEST(existing_files_move_in_few_messages)
 }
 END_TEST
 
-/* The shards cannot make this rename depend on a deferred commit. */
-START_TEST(a_replacing_file_is_committed_before_its_rename_is_deferred)
+START_TEST(a_replacing_rename_awaits_the_commit_of_its_file)
 {
     uint8_t data[FILE_SIZE];
 
@@ -303,9 +306,10 @@ START_TEST(a_replacing_file_is_committed_before_its_rename_is_deferred)
     ck_assert_int_eq(
         mount_sim_write(mover, path(0, 7), false, false, data, sizeof data), 0);
     ck_assert_int_eq(mount_sim_rename(mover, path(0, 7), path(1, 7)), 0);
-    ck_assert_uint_eq(seen.n_unwritten, 0);
+    ck_assert_uint_eq(seen.n_unwritten, 1);
     check(other, path(1, 7), 7, 1);
     ck_assert_uint_eq(seen.n_crossing, 1);
+    ck_assert_uint_eq(seen.n_versioned, 1);
     end();
 }
 END_TEST
@@ -452,8 +456,7 @@ int main(void)
     /* NOLINTEND(concurrency-mt-unsafe) */
     tcase_add_test(tcase, new_files_move_with_their_data_in_few_messages);
     tcase_add_loop_test(tcase, existing_files_move_in_few_messages, 0, 2);
-    tcase_add_test(tcase,
-                   a_replacing_file_is_committed_before_its_rename_is_deferred);
+    tcase_add_test(tcase, a_replacing_rename_awaits_the_commit_of_its_file);
     tcase_add_loop_test(
         tcase, another_mount_sees_a_deferred_move_from_either_side, 0, 2);
     tcase_add_test(tcase, data_follows_a_move_into_its_shard);

@@ -1,6 +1,9 @@
 /* Replace durable files as rsync does: write a new file, close it, and rename
  * it over the old one, without fsync. Whatever fails, each name keeps a whole
- * version, and a mount that survives loses no rename that it has accepted. */
+ * version, and a mount that survives loses no rename that it has accepted.
+ *
+ * The new files may be *staged* in another directory, which is often in another
+ * shard. Some then also get a name in a new directory, their *shelf*. */
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
@@ -17,13 +20,21 @@ constexpr unsigned EDITIONS_MAX = 1 + 2 * PASSES_MAX;
 /* As rsync writes. */
 constexpr unsigned STEP_SIZE = 256u << 10;
 
+constexpr mode_t SHELF_MODE = 0750;
+
 /* One version of a document. */
 struct edition {
     size_t size;    /* 0: the document is removed */
     struct rng rng; /* that generates its bytes */
+    enum {
+        SHELF_UNKNOWN,
+        SHELF_KEPT,
+        SHELF_REMOVED
+    } shelf;
 };
 
-/* Its name is its index. The draft of its edition N is named "INDEX.N". */
+/* Its name is its index. The draft of its edition N is named "INDEX.N", and the
+ * shelf "shelf-INDEX.N". */
 struct document {
     struct edition editions[EDITIONS_MAX];
     unsigned n_editions;
@@ -35,7 +46,8 @@ struct library {
     struct document documents[DOCUMENTS_MAX];
     unsigned n_documents;
     size_t size_max;
-    bool is_stocked; /* the first editions are durable */
+    bool is_stocked;    /* the first editions are durable */
+    const char *drafts; /* their directory; lasts like the episode */
 };
 
 /* ----------------------------------------------------------------- editions */
@@ -143,6 +155,41 @@ static void write_draft(struct episode *episode,
     free(bytes);
 }
 
+static const char *shelf_of(const struct episode *episode,
+                            unsigned index,
+                            unsigned number,
+                            const char *below)
+{
+    return episode_path(episode, "shelf-%u.%u%s", index, number, below);
+}
+
+/* Apart from the link, these calls concern only the library's shard. */
+static void shelve(struct episode *episode,
+                   const char *draft,
+                   unsigned index,
+                   unsigned number)
+{
+    struct library *library = episode->state;
+    struct program *program = episode_writer(episode, 0);
+    const char *shelf = shelf_of(episode, index, number, "");
+    const char *first = shelf_of(episode, index, number, "/new");
+    const char *copy = shelf_of(episode, index, number, "/copy");
+    bool is_kept = !rng_one_in(&episode->rng, 3);
+
+    MUST(episode, sys_mkdir(program, shelf, 0700));
+    MUST(episode, sys_link(program, draft, first));
+    MUST(episode, sys_chmod(program, shelf, SHELF_MODE));
+    MUST(episode, sys_rename(program, first, copy, 0));
+    if (!is_kept) {
+        MUST(episode, sys_unlink(program, copy));
+        MUST(episode, sys_rmdir(program, shelf));
+    }
+    if (!episode->is_abandoned) {
+        library->documents[index].editions[number].shelf =
+            is_kept ? SHELF_KEPT : SHELF_REMOVED;
+    }
+}
+
 /* Replace a document, or remove it. */
 static void publish(struct episode *episode,
                     struct library *library,
@@ -152,7 +199,6 @@ static void publish(struct episode *episode,
     struct document *document = &library->documents[index];
     unsigned number = document->n_editions;
     const char *path = episode_path(episode, "%u", index);
-    const char *draft = episode_path(episode, "%u.%u", index, number);
     struct program *program = episode_writer(episode, 0);
     size_t size = removes ? 0 : choose_size(episode, library->size_max);
 
@@ -163,8 +209,18 @@ static void publish(struct episode *episode,
         (void)add_edition(episode, document, size);
         MUST(episode, sys_unlink(program, path));
     } else {
+        char *draft = sim_format("%s/%u.%u", library->drafts, index, number);
+        bool is_staged = library->drafts != episode->path;
+
         write_draft(episode, draft, add_edition(episode, document, size));
+        if (is_staged && rng_one_in(&episode->rng, 4)) {
+            shelve(episode, draft, index, number);
+        }
         MUST(episode, sys_rename(program, draft, path, 0));
+        if (is_staged && rng_one_in(&episode->rng, 4)) {
+            MUST(episode, sys_chmod(program, path, 0640));
+        }
+        free(draft);
     }
     if (!episode->is_abandoned) {
         document->accepted = number;
@@ -239,23 +295,26 @@ static void use_library(struct episode *episode, unsigned user, void *context)
 /* Drafts and conflict files must be readable too. */
 static void verify_others(const struct episode *episode,
                           struct program *program,
+                          const char *directory,
                           uint8_t *bytes)
 {
     const struct library *library = episode->state;
     struct sys_entry *entries;
-    int n = sys_list(program, episode->path, &entries);
+    int n = sys_list(program, directory, &entries);
 
     for (int i = 0; i < n; i++) {
-        const char *path = episode_path(episode, "%s", entries[i].name);
+        char path[PATH_MAX];
         char *end;
         const struct document *document =
             &library->documents[strtoul(entries[i].name, &end, 10)];
         unsigned long number = *end == '.' ? strtoul(end + 1, &end, 10) : 0;
         int rc;
 
-        if (library->is_stocked && strchr(entries[i].name, '.') == nullptr) {
+        if (S_ISDIR(entries[i].type) ||
+            (library->is_stocked && strchr(entries[i].name, '.') == nullptr)) {
             continue;
         }
+        (void)snprintf(path, sizeof path, "%s/%s", directory, entries[i].name);
         rc = read_file(program, path, library, bytes);
         if (rc < 0 || (*end == '\0' &&
                        !begins_with(&document->editions[number], bytes, rc))) {
@@ -263,6 +322,37 @@ static void verify_others(const struct episode *episode,
         }
     }
     free(entries);
+}
+
+/* The mount has survived, so the shelves are as it has left them. */
+static void verify_shelves(const struct episode *episode,
+                           struct program *program,
+                           unsigned index,
+                           uint8_t *bytes)
+{
+    const struct library *library = episode->state;
+    const struct document *document = &library->documents[index];
+
+    for (unsigned i = 0; i < document->n_editions; i++) {
+        const struct edition *edition = &document->editions[i];
+        const char *shelf = shelf_of(episode, index, i, "");
+        struct stat attr = { .st_mode = 0 };
+        bool is_right = true;
+
+        if (edition->shelf == SHELF_REMOVED) {
+            is_right = sys_stat(program, shelf, &attr) == -ENOENT;
+        } else if (edition->shelf == SHELF_KEPT) {
+            is_right = sys_stat(program, shelf, &attr) == 0 &&
+                       attr.st_mode == (S_IFDIR | SHELF_MODE) &&
+                       read_file(program, shelf_of(episode, index, i, "/copy"),
+                                 library, bytes) == (int)edition->size &&
+                       begins_with(edition, bytes, edition->size);
+        }
+        if (!is_right) {
+            sim_fail("replace: wrong shelf", "%s has mode %o", shelf,
+                     attr.st_mode);
+        }
+    }
 }
 
 /* episode.verify */
@@ -287,8 +377,14 @@ static void verify(const struct episode *episode, struct program *program)
                      "%s gives %d, but needs edition %u or a later one", path,
                      rc, first);
         }
+        if (has_survived) {
+            verify_shelves(episode, program, i, bytes);
+        }
     }
-    verify_others(episode, program, bytes);
+    verify_others(episode, program, episode->path, bytes);
+    if (library->drafts != episode->path) {
+        verify_others(episode, program, library->drafts, bytes);
+    }
     free(bytes);
 }
 
@@ -304,6 +400,13 @@ static void run_replace(struct episode *episode)
                         << 20;
     episode->state = library;
     episode->verify = verify;
+    library->drafts = episode->path;
+    if (choose_flag("features.replace_staged", 60)) {
+        /* A subdirectory would stay in the shard of its leased parent. */
+        library->drafts = sim_format("%s-staging", episode->path);
+        MUST(episode,
+             sys_mkdir(episode_writer(episode, 0), library->drafts, 0755));
+    }
     for (unsigned i = 0; i < library->n_documents; i++) {
         publish(episode, library, i, false);
     }

@@ -39,7 +39,11 @@ extern const struct pattern copy_out_patterns[];
 extern const struct pattern file_patterns[];
 extern const struct pattern large_directory_patterns[];
 extern const struct pattern lock_patterns[];
+extern const struct pattern staging_patterns[];
 extern const struct pattern tree_patterns[];
+
+/* For staging_patterns: a directory outside the shard of the jobs. */
+#define PATTERNS_STAGING "/staging"
 
 /* Make the call sys_NAME(), count the round trips that it takes, and return its
  * result. CALL() fails the run after an error. */

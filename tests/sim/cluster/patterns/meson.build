@@ -6,5 +6,6 @@ sim_sources += files(
   'large_directory.c',
   'locking.c',
   'patterns.c',
+  'staging.c',
   'trees.c',
 )

@@ -19,6 +19,11 @@ static const struct pattern *const tables[] = {
     copy_out_patterns, cache_patterns,           nullptr,
 };
 
+/* These run instead with patterns.staging=1, and need shape.shards=2. With one
+ * shard, they show what the same calls cost in place. */
+static const struct pattern *const staging_tables[] = { staging_patterns,
+                                                        nullptr };
+
 static const char *const situations[N_SITUATIONS] = {
     [ALONE] = "alone",
     [COLD] = "cold",
@@ -84,9 +89,9 @@ static void await_mount(struct mount *mount)
     }
 }
 
-static struct mount *start_mount(const char *name)
+static struct mount *start_mount(const char *name, enum mount_kind kind)
 {
-    struct mount *mount = mount_new(name, MOUNT_PLAIN);
+    struct mount *mount = mount_new(name, kind);
     struct link_fault *links = sim_alloc(2 * sizeof *links);
 
     links[0].from = links[1].to = mount->machine;
@@ -124,6 +129,34 @@ static struct cost run_job(struct mount *mount,
 static void make_directory(struct job *job)
 {
     CALL(job, mkdir, job->directory, 0755);
+}
+
+/* The mount spreads new directories, and the upper slots are in shard 1. */
+static void make_staging(struct job *job)
+{
+    constexpr uint64_t upper_slots = UINT64_C(1) << 50; /* ino_to_st_ino() */
+    struct stat attr = { .st_ino = 0 };
+    char *path = nullptr;
+
+    for (unsigned i = 0; (attr.st_ino & upper_slots) == 0; i++) {
+        free(path);
+        path = sim_format("/candidate%u", i);
+        CALL(job, mkdir, path, 0755);
+        CALL(job, stat, path, &attr);
+    }
+    CALL(job, rename, path, PATTERNS_STAGING, 0);
+    free(path);
+}
+
+static void prepare_staging(void)
+{
+    struct mount *placer;
+
+    choice_override("placer.spread", 1);
+    placer = start_mount("placer", MOUNT_BY_SEED);
+    (void)run_job(placer, PATTERNS_STAGING,
+                  sim_cluster.n_shards > 1 ? make_staging : make_directory);
+    (void)job_require("umount", mount_unmount(placer));
 }
 
 /* New mounts follow, so that no measurement depends on an earlier one. */
@@ -213,16 +246,21 @@ static void check_nodes(struct tally *tally)
 
 void patterns_run(const char *wanted)
 {
+    bool stages = choose_flag("patterns.staging", 0);
+    const struct pattern *const *chosen = stages ? staging_tables : tables;
     struct tally tally = { 0, 0 };
 
     round_trip_ns = choose("patterns.round_trip_ms", 10, 10) * MILLISECOND;
     cluster_form();
     mounts_set_seeds(sim_cluster.seeds);
-    measured = start_mount("measured");
-    other = start_mount("other");
+    measured = start_mount("measured", MOUNT_PLAIN);
+    other = start_mount("other", MOUNT_PLAIN);
+    if (stages) {
+        prepare_staging();
+    }
     network_observe(count_request);
-    for (size_t i = 0; tables[i] != nullptr; i++) {
-        for (const struct pattern *row = tables[i]; row->name != nullptr;
+    for (size_t i = 0; chosen[i] != nullptr; i++) {
+        for (const struct pattern *row = chosen[i]; row->name != nullptr;
              row++) {
             check(row, wanted, &tally);
         }
