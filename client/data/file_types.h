@@ -204,6 +204,10 @@ struct file_meta {
                          struct file_commit_part *parts,
                          size_t n,
                          uint64_t op_position);
+    /* Commit an object without extents, which makes it garbage. Flushes
+     * nothing, and waits briefly. May be NULL.
+     * Errors: -EAGAIN the shard has not replied; those of the op */
+    int (*give_up)(struct file_meta *meta, const struct object_info *object);
     /* PackFileRequest of metadata.proto. Flushes nothing, and waits briefly. */
     int (*pack)(struct file_meta *meta, uint64_t ino, uint64_t end);
     /* truncate(2), fallocate(2) (see Allocate in metadata.proto) and clone.

@@ -12,6 +12,7 @@
 #include "common/object/write_quorum.h"
 
 #include "client/data/file_types.h"
+#include "client/data/log_discard.h"
 #include "client/data/log_env.h"
 #include "client/data/log_impl.h"
 
@@ -35,10 +36,26 @@ static void free_stripes(struct log_object *object)
     object->n_stripes = 0;
 }
 
+/* A commit that has named the object has failed if a copy was needed. Otherwise
+ * it has made the object garbage, or the mount's successor may repeat it. */
+static bool is_forsaken(struct log_object *object)
+{
+    return !object->committed &&
+           (!object->was_named || object->copy != nullptr) &&
+           log_object_was_sent(object);
+}
+
 static void destroy(struct source *source)
 {
     struct log_object *object = source->log;
 
+    if (is_forsaken(object)) {
+        struct object_info info = object->source.info;
+
+        info.size = object->size;
+        info.missing = info.layout = 0;
+        log_discard_add(object->env->discard, &info);
+    }
     free_stripes(object);
     object_writer_free(object->writer);
     log_object_unref(object->copy);

@@ -4,6 +4,7 @@ client_sources += files(
   'io_window.c',
   'layout_map.c',
   'log_copy.c',
+  'log_discard.c',
   'log_env.c',
   'log_object.c',
   'log_outage.c',

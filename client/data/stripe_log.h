@@ -26,6 +26,7 @@
 #include "client/data/write_room.h"
 
 struct file_meta;
+struct log_discard;
 struct narrow_env;
 
 constexpr uint64_t LOG_KEPT_MAX = (uint64_t)4 << 20;
@@ -44,6 +45,7 @@ struct log_env {
     struct write_memory *memory REBUILT; /* borrowed */
     struct log_outage *outage REBUILT;   /* borrowed */
     struct write_room *room REBUILT;     /* borrowed */
+    struct log_discard *discard REBUILT; /* borrowed */
     struct objio_policy policy REBUILT;  /* of new objects */
     size_t stripe_length REBUILT;        /* data bytes of a full stripe */
     size_t stripe_buf_size REBUILT;      /* with parity */

@@ -12,6 +12,7 @@
 #include "common/thread/lock_guard.h"
 
 #include "client/data/file_types.h"
+#include "client/data/log_discard.h"
 #include "client/data/stripe_log.h"
 
 /* A credit is this part of the spare room, or of an object, because other
@@ -133,6 +134,7 @@ static int64_t reclaim(const struct log_env *env,
 
         if (outlook != OUTLOOK_CLEANING ||
             clock_mono_ms() >= credit->asked_ms + CLEANING_MS) {
+            (void)log_discard_send(env->discard, meta);
             outlook = ask(env,
                           floor_of(env, room) + spare - room->available +
                               MIN(spare, room->object_size),

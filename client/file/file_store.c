@@ -161,7 +161,9 @@ static int64_t write_back(void *context)
     if (result.outcome != FLUSH_OK) {
         log_failure(store, result);
     }
-    return trim_when_idle(store);
+    return log_discard_send(&store->discard, store->config.meta)
+               ? FILE_STORE_TICK_MS
+               : trim_when_idle(store);
 }
 
 /* --------------------------------------------------------------------- life */
@@ -272,6 +274,7 @@ static int init_parts(struct file_store *store)
     env->meta = config->meta;
     env->outage = &store->outage;
     env->room = &store->room;
+    env->discard = &store->discard;
     env->narrow = &store->narrow_envs;
     log_env_set_policy(env, &config->policy);
     rc = write_memory_new(write_limit, env->stripe_buf_size, &store->memory);
@@ -312,6 +315,7 @@ void file_store_free(struct file_store *store)
     write_memory_free(store->memory);
     hash_table_close(&store->files);
     write_room_close(&store->room);
+    log_discard_close(&store->discard);
     (void)pthread_mutex_destroy(&store->lock);
     free(store);
 }
@@ -340,6 +344,7 @@ int file_store_new(const struct file_store_config *config,
     store->config = *config;
     (void)pthread_mutex_init(&store->lock, nullptr);
     write_room_init(&store->room);
+    log_discard_init(&store->discard);
     TAILQ_INIT(&store->dirty);
     rc = init_parts(store);
     if (rc == 0) {

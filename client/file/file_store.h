@@ -11,6 +11,7 @@
 #include "common/thread/worker.h"
 
 #include "client/data/fetch.h"
+#include "client/data/log_discard.h"
 #include "client/data/read_cache.h"
 #include "client/data/stripe_log.h"
 #include "client/file/file.h"
@@ -34,6 +35,7 @@ struct file_store {
     struct file_store_config config REBUILT;
     struct log_env env REBUILT; /* of the configured policy; owns its window */
     struct log_outage outage HINT;                  /* for env */
+    struct log_discard discard HINT;                /* for env */
     struct write_room room HINT;                    /* for env */
     struct narrow_env *_Atomic narrow_envs REBUILT; /* owned; for env */
     struct io_window *reads HINT;                   /* owned */

@@ -327,6 +327,7 @@ const struct file_meta file_meta_rpc_calls = {
     .get_layout = get_layout,
     .commit = file_meta_commit,
     .commit_parts = file_meta_commit_parts,
+    .give_up = file_meta_give_up,
     .pack = pack,
     .set_size = set_size,
     .allocate = allocate,

@@ -84,3 +84,7 @@ void file_meta_commit_parts(struct file_meta *base,
                             struct file_commit_part *parts,
                             size_t n,
                             uint64_t op_position);
+
+/* file_meta.give_up */
+MUST_CHECK int file_meta_give_up(struct file_meta *base,
+                                 const struct object_info *object);

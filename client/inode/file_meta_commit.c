@@ -543,3 +543,18 @@ int file_meta_commit(struct file_meta *base,
     free(op.commit_writes);
     return rc;
 }
+
+int file_meta_give_up(struct file_meta *base, const struct object_info *object)
+{
+    struct file_meta_rpc *meta = (struct file_meta_rpc *)base;
+    const struct file_commit what = { .objects = object, .n_objects = 1 };
+    Gabion__CommitWrites *body;
+    int rc = file_meta_encode_commit(meta, &what, &body);
+
+    if (rc == 0) {
+        rc = session_give_up(meta->session, object_id_shard(&object->id), body);
+    }
+    free(body);
+    return rc == -ETIMEDOUT || rc == -EHOSTUNREACH || rc == -EINTR ? -EAGAIN
+                                                                   : rc;
+}

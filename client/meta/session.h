@@ -259,6 +259,13 @@ MUST_CHECK int session_set_idle(struct session *session,
                                 uint64_t number,
                                 bool is_idle);
 
+/* Submit a commit that has only objects, and so frees them. Waits a few seconds
+ * at most, and is not ordered with other ops.
+ * Errors: those of meta_client_submit() and of the op */
+MUST_CHECK int session_give_up(struct session *session,
+                               uint32_t shard,
+                               Gabion__CommitWrites *body);
+
 /* Maximum number of inodes that a deferred op may affect. */
 constexpr unsigned SESSION_OP_INODES_MAX = 4;
 

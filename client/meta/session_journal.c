@@ -15,7 +15,8 @@
 void session_stamp_op_locked(const struct session *session, Gabion__Op *op)
 {
     if (op->change == 0 && op->replays == 0 &&
-        op->body_case != GABION__OP__BODY_COMMIT_WRITES) {
+        (op->body_case != GABION__OP__BODY_COMMIT_WRITES ||
+         op->commit_writes->n_file == 0)) {
         return;
     }
     op->journal = ledger_journal_id(session->ledger);

@@ -17,6 +17,9 @@ constexpr int CLOSE_MS = 5000;
 /* Timeout of session_set_idle(), whose reply may wait for a lease term. */
 constexpr int IDLENESS_MS = 5000;
 
+/* Timeout of session_give_up(). */
+constexpr int GIVE_UP_MS = 1000;
+
 /* ---------------------------------------------------------- ops and results */
 
 Gabion__Op session_op(ProtobufCMessage *body)
@@ -98,6 +101,11 @@ static bool is_commit(const Gabion__Op *op)
     return op->body_case == GABION__OP__BODY_COMMIT_WRITES;
 }
 
+static bool is_giving_up(const Gabion__Op *op)
+{
+    return is_commit(op) && op->commit_writes->n_file == 0;
+}
+
 static bool is_idleness(const Gabion__Op *op)
 {
     return op->body_case == GABION__OP__BODY_GIVE_LEASES &&
@@ -176,7 +184,7 @@ static void end_ops(struct session *session,
     (void)pthread_cond_broadcast(&session->room);
     (void)pthread_mutex_unlock(&session->lock);
     session_clear_abandoned(submission->ops[0]);
-    if (!is_idleness(submission->ops[0])) {
+    if (!is_idleness(submission->ops[0]) && !is_giving_up(submission->ops[0])) {
         session_notify_abandoned(session, submission->shard, rc);
     }
 }
@@ -318,6 +326,19 @@ int session_set_idle(struct session *session,
                             : GABION__IDLENESS__IDLENESS_ENDS;
     op.session = number;
     return submit_own(session, shard, &op, clock_mono_ms() + IDLENESS_MS);
+}
+
+/* As a granted op, it passes a full shard, and is no step of the call that
+ * happens to send it. */
+int session_give_up(struct session *session,
+                    uint32_t shard,
+                    Gabion__CommitWrites *body)
+{
+    Gabion__Op op = session_op(&body->base);
+
+    assert(body->n_file == 0 && body->n_object > 0);
+    op.is_granted = true;
+    return submit_own(session, shard, &op, clock_mono_ms() + GIVE_UP_MS);
 }
 
 /* Whether the deferred ops before this op can be flushed with their data.

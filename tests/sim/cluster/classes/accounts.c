@@ -39,8 +39,7 @@ constexpr int64_t RELEASE_NS = 30 * SECOND;
 /* For a mount to use a node again that has returned. */
 constexpr int64_t RETURN_NS = 6 * SECOND;
 
-/* The bits that all ids of a shard's own objects have: common/object_id.h. */
-constexpr uint64_t COPY_SESSION = (UINT64_C(1) << 48) - 1;
+/* Uncommitted blocks that may stay until `orphan_after`. */
 constexpr uint64_t ORPHANS_MAX = UINT64_C(2) << 20;
 
 enum line {
@@ -472,11 +471,10 @@ static char *lacks_orphans(const struct accounts *)
 
     for (size_t i = 0; i < census->n_objects; i++) {
         const struct counted *object = &census->objects[i];
-        bool is_copy = (object->name.session & COPY_SESSION) == COPY_SESSION;
 
         for (size_t j = 0;
              object->state == COUNTED_UNKNOWN && j < object->n_copies; j++) {
-            size += is_copy ? object->copies[j].size : 0;
+            size += object->copies[j].size;
         }
     }
     sim_census_free(census);

@@ -42,6 +42,7 @@ void accounts_await_release(void);
 /* Only metadata may remain once all files, snapshots and holds are gone. */
 void accounts_await_empty(void);
 
-/* Copies that faults have interrupted must not stay until `orphan_after`. This
- * then shortens that setting, for what remains. */
+/* Copies that faults have interrupted, and objects that mounts have given up,
+ * must not stay until `orphan_after`. This then shortens that setting, for what
+ * remains. */
 void accounts_check_orphans(void);
