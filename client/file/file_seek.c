@@ -130,11 +130,6 @@ int file_count_holes(struct file *file,
     LOCK_GUARD(seek.view->lock);
     seek.rc = file_view_load(seek.view, offset, 1);
     seek.size = MIN(file_view_size(seek.view), offset + length);
-    if (seek.rc == 0 && has_many_extents(seek.view) &&
-        file_view_is_all(seek.view, offset, length)) {
-        *ret_size = length - seek.view->attr.allocated;
-        return 0;
-    }
     while (offset < seek.size) {
         uint64_t data = find_byte(&seek, offset, true);
 

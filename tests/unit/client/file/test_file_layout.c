@@ -175,18 +175,6 @@ START_TEST(a_file_without_holes_is_not_searched_for_one)
 }
 END_TEST
 
-START_TEST(the_holes_of_a_whole_file_follow_from_its_attributes)
-{
-    uint64_t size;
-
-    make_file(STRIDE);
-    ck_assert_int_eq(file_count_holes(file, 0, N_EXTENTS * STRIDE, &size), 0);
-    ck_assert_uint_eq(size, N_EXTENTS * (STRIDE - LENGTH));
-    ck_assert_uint_eq(n_fetched(), PAGE);
-    close_files();
-}
-END_TEST
-
 static struct file_meta plain_meta;
 
 /* The mount commits over the page while the reply is in flight. */
@@ -256,7 +244,6 @@ int main(void)
     tcase_add_test(tcase, seeking_fetches_only_what_it_passes);
     tcase_add_test(tcase, a_hole_is_found_beyond_many_pages);
     tcase_add_test(tcase, a_file_without_holes_is_not_searched_for_one);
-    tcase_add_test(tcase, the_holes_of_a_whole_file_follow_from_its_attributes);
     tcase_add_test(
         tcase, a_page_from_before_the_mounts_own_changes_does_not_undo_them);
     tcase_add_test(tcase, a_read_of_packed_data_fetches_only_its_page);
