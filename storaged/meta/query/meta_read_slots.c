@@ -243,3 +243,13 @@ int meta_read_lease_holders(struct meta_reader *reader,
         reader, "SELECT min(ino), lease FROM (" SOLE_LEASES ") GROUP BY lease",
         found, context);
 }
+
+int meta_read_range_holders(struct meta_reader *reader,
+                            meta_lease_found *found,
+                            void *context)
+{
+    return list_leases(reader,
+                       "SELECT min(ino), session FROM file_lock"
+                       " WHERE kind = -1 GROUP BY session",
+                       found, context);
+}

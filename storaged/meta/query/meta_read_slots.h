@@ -28,3 +28,8 @@ MUST_CHECK int meta_read_leases(struct meta_reader *reader,
 MUST_CHECK int meta_read_lease_holders(struct meta_reader *reader,
                                        meta_lease_found *found,
                                        void *context);
+
+/* Report one range lease of each session that has any. */
+MUST_CHECK int meta_read_range_holders(struct meta_reader *reader,
+                                       meta_lease_found *found,
+                                       void *context);

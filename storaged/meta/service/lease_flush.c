@@ -7,6 +7,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "cluster/map/id_list.h"
 #include "cluster/meta/ino.h"
 #include "common/array.h"
 #include "common/clock.h"
@@ -52,6 +53,19 @@ static void add_holder(void *context, const struct meta_lease_conflict *lease)
     } else {
         flush->probes[flush->n++] = probe.ino;
         lease_service_block(flush->service, &probe);
+    }
+}
+
+/* A mount that runs commits its writes to leased ranges soon, and a flush does
+ * not cover them. A dormant one may keep them for days. */
+static void add_range_holder(void *context,
+                             const struct meta_lease_conflict *lease)
+{
+    struct flush *flush = context;
+
+    if (sessions_is_dormant(flush->service->sessions, lease->holder) &&
+        !id_list_has64(flush->sessions, flush->n, lease->holder)) {
+        add_holder(flush, lease);
     }
 }
 
@@ -110,6 +124,10 @@ void lease_flush_start(struct lease_service *service,
     random_fill(&flush->next_probe, sizeof flush->next_probe);
     rc =
         SHARD_QUERY(service->shard, meta_read_lease_holders, add_holder, flush);
+    if (rc == 0) {
+        rc = SHARD_QUERY(service->shard, meta_read_range_holders,
+                         add_range_holder, flush);
+    }
     flush->rc = rc != 0 ? rc : flush->rc;
     check(&flush->timer);
 }
