@@ -5,6 +5,7 @@
 #include <poll.h>
 
 #include "cli/admin/mount_list.h"
+#include "cluster/map/id_list.h"
 #include "cluster/meta/ino.h"
 #include "common/clock.h"
 
@@ -31,6 +32,20 @@ static int find_version(const struct site *site,
     }
     site_close(&now);
     return rc;
+}
+
+/* A new leader lets every silent session become dormant, also that of a dead
+ * gateway or command. Only its leases tell whether it is a mount's. */
+static bool is_unknown(const Gabion__MountInfo *mount)
+{
+    return mount->is_dormant && !mount->evicted && mount->report->pid == 0;
+}
+
+static void describe(const Gabion__MountInfo *mount, struct errmsg *msg)
+{
+    errmsg_set(
+        msg, "the %smount %" PRIu64 " on %s has not sent its cached changes",
+        mount->is_dormant ? "dormant " : "", mount->report->id, mount->host);
 }
 
 /* A gateway replies only after its change is committed. Without a pid, there is
@@ -68,14 +83,10 @@ static int check_mounts(const struct site *site,
         bool is_awaited =
             is_forced ? !mount->is_dormant : !is_unresponsive(mount);
 
-        if (!may_have_changes(mount, version)) {
+        if (!may_have_changes(mount, version) || is_unknown(mount)) {
             continue;
         }
-        errmsg_set(msg,
-                   "the %smount %" PRIu64
-                   " on %s has not sent its cached changes",
-                   mount->is_dormant ? "dormant " : "", mount->report->id,
-                   mount->host);
+        describe(mount, msg);
         rc = is_awaited ? -EAGAIN : -EBUSY;
         if (is_awaited == is_forced) {
             break; /* no other mount can change the result */
@@ -107,6 +118,27 @@ static int await_mounts(const struct site *site,
     return rc == -EAGAIN && version != 0 ? -EBUSY : rc;
 }
 
+/* Turn the result of a check, which `why` describes, into the caller's. */
+static int conclude(int rc,
+                    bool is_forced,
+                    const struct errmsg *why,
+                    struct errmsg *msg)
+{
+    if (rc == -EBUSY && is_forced) {
+        (void)fprintf(stderr, "gabion: warning: %s\n", why->text);
+        return 0;
+    }
+    if (rc != 0) {
+        errmsg_set(
+            msg, "%s%s", why->text,
+            rc == -EBUSY
+                ? ": wake, unmount or upgrade it. If its machine is gone, use "
+                  "gabion mounts evict at the source, or --force"
+                : "");
+    }
+    return rc;
+}
+
 int mirror_freeze(const struct site *site, bool is_forced, struct errmsg *msg)
 {
     struct errmsg why = { "" };
@@ -121,16 +153,37 @@ int mirror_freeze(const struct site *site, bool is_forced, struct errmsg *msg)
         return rc;
     }
     rc = await_mounts(site, is_forced, &why);
-    if (rc == -EBUSY && is_forced) {
-        (void)fprintf(stderr, "gabion: warning: %s\n", why.text);
-    } else if (rc != 0) {
-        errmsg_set(
-            msg, "%s%s", why.text,
-            rc == -EBUSY
-                ? ": wake, unmount or upgrade it. If its machine is gone, use "
-                  "gabion mounts evict at the source, or --force"
-                : "");
+    rc = conclude(rc, is_forced, &why, msg);
+    return rc != 0 ? rc : site_set_access(site, SITE_MIRRORED, msg);
+}
+
+int mirror_freeze_confirm(const struct site *site,
+                          const Gabion__Snapshot *snapshot,
+                          bool is_forced,
+                          struct errmsg *msg)
+{
+    struct errmsg why = { "" };
+    Gabion__ListMountsReply *list;
+    int rc;
+
+    if (snapshot->n_late_session == 0) {
+        return 0;
+    }
+    rc = mount_list_fetch_all(site->cluster.rpc, site->map,
+                              clock_mono_ms() + DRAIN_MS, &list, msg);
+    if (rc != 0) {
         return rc;
     }
-    return site_set_access(site, SITE_MIRRORED, msg);
+    for (size_t i = 0; rc == 0 && i < list->n_mount; i++) {
+        const Gabion__MountInfo *mount = list->mount[i];
+
+        if (is_unknown(mount) &&
+            id_list_has64(snapshot->late_session, snapshot->n_late_session,
+                          mount->session)) {
+            describe(mount, &why);
+            rc = -EBUSY;
+        }
+    }
+    gabion__list_mounts_reply__free_unpacked(list, nullptr);
+    return conclude(rc, is_forced, &why, msg);
 }

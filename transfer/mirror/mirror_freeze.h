@@ -10,3 +10,11 @@
 MUST_CHECK int mirror_freeze(const struct site *site,
                              bool is_forced,
                              struct errmsg *msg);
+
+/* A dormant session may have no report, and mirror_freeze() then passes it.
+ * Check that `snapshot`, which was taken since, has missed no leases of such a
+ * session. `is_forced` and the errors are as for mirror_freeze(). */
+MUST_CHECK int mirror_freeze_confirm(const struct site *site,
+                                     const Gabion__Snapshot *snapshot,
+                                     bool is_forced,
+                                     struct errmsg *msg);

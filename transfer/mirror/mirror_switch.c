@@ -154,6 +154,12 @@ static int fetch_final(struct exchange *exchange)
         char *changed = nullptr;
 
         rc = catch_up(exchange);
+        /* First, because reading the live tree ends a dormant lease holder. */
+        if (rc == 0) {
+            rc = mirror_freeze_confirm(
+                &other->target, exchange->snapshot,
+                option(exchange->own, "force") != nullptr, exchange->msg);
+        }
         if (rc == 0) {
             rc = site_find_change(&other->target, other->directory.path,
                                   exchange->snapshot, &changed, exchange->msg);

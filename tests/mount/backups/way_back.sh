@@ -159,10 +159,12 @@ must_have_said "wider can use all of /" "wider may write" "wider has --squash al
 
 echo "a switch does not leave out the writes of a dormant mount"
 has_dormant() {
-    gabion mounts | contains ' dormant '
+    [ "$(gabion mounts | grep -c ' dormant ')" = 2 ]
 }
 switch=(mirror switch /home --source-admin "$identities/admin.pem" --reverse-identity "$work/site-a.pem")
-mkdir "$work/laptop"
+mkdir "$work/laptop" "$work/idle"
+cluster mount "$work/idle" >/dev/null
+pause_processes "$(mount_pid "$work/idle")"
 cluster mount "$work/laptop" writeback_time=60s,syncfs=no >/dev/null
 mkfifo "$work/go"
 python3 -c 'import os, signal, sys
@@ -170,7 +172,12 @@ os.write(os.open(sys.argv[1], os.O_WRONLY | os.O_CREAT), b"unsent")
 os.kill(int(sys.argv[2]), signal.SIGSTOP)
 open(sys.argv[3]).read()' "$work/laptop/home/db/letter" "$(mount_pid "$work/laptop")" "$work/go" &
 loads+=($!)
-wait_until 60 has_dormant || fail "the mount is not dormant: $(gabion mounts)"
+wait_until 60 has_dormant || fail "the mounts are not dormant: $(gabion mounts)"
+must_fail "the dormant mount" gabion2 "${switch[@]}"
+# A new leader has no reports, so only a session with leases stops the switch.
+cluster kill 1
+cluster start 1
+wait_healthy "after the restart"
 must_fail "the dormant mount" gabion2 "${switch[@]}"
 kill -CONT "$(mount_pid "$work/laptop")"
 echo >"$work/go"
@@ -182,6 +189,7 @@ cluster umount "$work/laptop"
 echo "a switch passes the schedules on, and names the rest"
 gabion2 "${switch[@]}" 2>"$work/said"
 [ "$(cat "$mnt2/home/db/letter")" = unsent ] || fail "the write of the dormant mount is lost"
+kill -CONT "$(mount_pid "$work/idle")"
 must_have_said "user 54321 has" "wider may write" "stored backups only at the source"
 gabion2 snapshot schedule >"$work/said"
 must_have_said "--monthly 12 --lock 1d" "/home/db --weekly 5"
