@@ -53,7 +53,8 @@ static void destroy(struct source *source)
         struct object_info info = object->source.info;
 
         info.size = object->size;
-        info.missing = info.layout = 0;
+        info.missing = 0;
+        info.layout = 0;
         log_discard_add(object->env->discard, &info);
     }
     free_stripes(object);
