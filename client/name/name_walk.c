@@ -269,11 +269,18 @@ static bool is_in_use(const struct name_cache *cache,
            inode_info_of(cache->config.inodes, dir->ino).n_open > 0;
 }
 
-/* As is_in_use(), for a program that has leased a subdirectory already. */
-static bool was_in_use(const struct name_dir *dir)
+/* Whether the search may go on with the directory above `child`. One for files
+ * follows the lease of a subdirectory, which has marked its parent. */
+static bool may_climb(const struct search *search,
+                      struct name_dir *dir,
+                      uint64_t child)
 {
-    return dir->cover == NAME_LEASED ||
-           clock_mono_ms() < dir->usage.child_until_ms;
+    if (search->kind == NAME_NEAR_FILES) {
+        return dir->cover == NAME_LEASED ||
+               clock_mono_ms() < dir->usage.child_until_ms;
+    }
+    return search->kind != NAME_NEAR_DIRECTORIES || search->is_for_listing ||
+           is_in_use(search->cache, dir, child);
 }
 
 /* A reader has gone from one entry to the other, which may be in different
@@ -346,7 +353,6 @@ static void search_around(struct search *search, uint64_t ino)
 {
     bool is_for_leases =
         search->kind == NAME_NEAR_DIRECTORIES && !search->is_for_listing;
-    bool is_for_files = search->kind == NAME_NEAR_FILES;
     bool is_tree = search->kind != NAME_NEAR_SIBLINGS;
     unsigned n_levels = search->kind == NAME_NEAR_DATA
                             ? count_walked(search->cache, ino)
@@ -357,9 +363,7 @@ static void search_around(struct search *search, uint64_t ino)
         const struct name_entry *entry = start;
         size_t n_left;
 
-        if (start == nullptr ||
-            (is_for_leases && !is_in_use(search->cache, start->dir, ino)) ||
-            (is_for_files && !was_in_use(start->dir))) {
+        if (start == nullptr || !may_climb(search, start->dir, ino)) {
             return;
         }
         n_left = start->dir->n_listed + start->dir->n_unlisted;
