@@ -118,24 +118,12 @@ struct fs_cache_mode {
     bool is_valid; /* keep what is cached already */
 };
 
-/* What the cache can do for a file that bypasses it. Each includes the former.
- */
-enum fs_direct {
-    FS_DIRECT_PLAIN,
-    /* It allows shared mappings, and writes pages back before a direct write.
-     */
-    FS_DIRECT_MAPS,
-    FS_DIRECT_ORDERED, /* dropping a page waits until it has been written back
-                        */
-};
+/* Call after fs_open() or fs_create(). `can_map_uncached`: a file that bypasses
+ * the cache can still have shared mappings. */
+struct fs_cache_mode fs_cache_open(struct fs_file *file, bool can_map_uncached);
 
-/* Call after fs_open() or fs_create() for `thread`, which may be 0. */
-struct fs_cache_mode fs_cache_open(struct fs_file *file,
-                                   uint32_t thread,
-                                   enum fs_direct direct);
-
-/* The thread reads pages through the file, so it may be the one that maps it.
- * Call after fs_cache_open(). `thread` may be 0. */
+/* The thread has opened the file, or reads pages through it, so it may be the
+ * one that maps it. Call after fs_cache_open(). `thread` may be 0. */
 void fs_cache_note_thread(struct fs_file *file, uint32_t thread);
 
 /* The cache is bypassed for the file, whatever fs_cache_open() has returned. */

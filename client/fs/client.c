@@ -540,7 +540,6 @@ int fs_connect(const struct client_config *config,
     client->config = *config;
     (void)pthread_mutex_init(&client->known_root.lock, nullptr);
     unsaved_init(&client->unsaved, config->ledger);
-    bypass_init(&client->bypass);
     client->removals.ledger = config->ledger;
     client->is_interrupted = is_interrupted;
     /* The session's heartbeat thread uses the inode table. */
@@ -713,7 +712,6 @@ void fs_free(struct client *client)
     inspect_cache_free(client->inspected);
     name_cache_free(client->names);
     layout_cache_free(client->file_meta.ahead);
-    bypass_close(&client->bypass);
     unsaved_close(&client->unsaved);
     (void)pthread_mutex_destroy(&client->known_root.lock);
     free(client);

@@ -19,7 +19,6 @@
 #include "client/cluster/policies.h"
 #include "client/cluster/statfs.h"
 #include "client/file/file.h"
-#include "client/fs/fs_bypass.h"
 #include "client/inode/atime_writer.h"
 #include "client/inode/dir_placement.h"
 #include "client/inode/file_meta.h"
@@ -90,7 +89,6 @@ struct client {
     /* Until when a mapping may predate the last lock that a shard granted. */
     _Atomic int64_t refresh_until_ms REBUILT;
     struct fs_appends *appends;
-    struct bypass bypass HINT;
     struct atime_writer *atimes REBUILT; /* NULL: no access times are set */
     struct leases *leases; /* NULL if nothing is buffered under leases */
     struct announcer announcer HINT;

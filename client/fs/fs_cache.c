@@ -2,7 +2,6 @@
  * as long as the file keeps the data version from which they were read. */
 
 #include <assert.h>
-#include <stdlib.h>
 
 #include "common/clock.h"
 #include "common/thread/backoff.h"
@@ -88,44 +87,26 @@ void fs_cache_detach(struct client *client)
 /* -------------------------------------------------------------------- open */
 
 /* An appender bypasses the cache because the kernel would cache the data at its
- * own idea of the end of the file, and split writes at page boundaries. Only a
+ * own idea of the end of the file, and split writes at page boundaries. Other
+ * writers do not, because their direct writes would cross mapped pages. Only a
  * write-only file never needs a shared mapping.
  *
  * A reader never bypasses it. The kernel would end an asynchronous read at its
  * own size, without a request (fuse_direct_IO()). */
-static bool must_bypass(const struct fs_file *handle, enum fs_direct direct)
+static bool must_bypass(const struct fs_file *handle, bool can_map_uncached)
 {
     return fs_is_writable(handle) && (handle->flags & O_APPEND) != 0 &&
-           (direct >= FS_DIRECT_MAPS || !fs_is_read_write(handle));
+           (can_map_uncached || !fs_is_read_write(handle));
 }
 
-/* See fs_bypass.h. With O_DIRECT, the kernel would no longer send the parts of
- * a write together. Few files that stay open are created with O_EXCL. */
-static bool may_bypass(const struct fs_file *handle,
-                       uint32_t thread,
-                       enum fs_direct direct)
-{
-    if (!handle->is_new || !fs_is_writable(handle) ||
-        direct != FS_DIRECT_ORDERED || (handle->flags & O_DIRECT) != 0) {
-        return false;
-    }
-    return !fs_is_read_write(handle) ||
-           ((handle->flags & O_EXCL) != 0 &&
-            bypass_note_new(&handle->client->bypass, thread,
-                            inode_number(handle->inode)));
-}
-
-struct fs_cache_mode fs_cache_open(struct fs_file *file,
-                                   uint32_t thread,
-                                   enum fs_direct direct)
+struct fs_cache_mode fs_cache_open(struct fs_file *file, bool can_map_uncached)
 {
     struct client *client = file->client;
 
     assert(!file->has_cache);
     inode_stores_note_open(file->inode);
     file->has_cache = true;
-    file->bypasses_cache =
-        must_bypass(file, direct) || may_bypass(file, thread, direct);
+    file->bypasses_cache = must_bypass(file, can_map_uncached);
     inode_pages_open(file->inode, file->flags);
     if ((file->flags & O_TRUNC) != 0) {
         inode_size_emptied(file->inode);
@@ -144,7 +125,6 @@ struct fs_cache_mode fs_cache_open(struct fs_file *file,
         atime_writer_expect_read(client->atimes, file->inode)) {
         fs_cache_invalidate_attr(client, inode_number(file->inode));
     }
-    fs_cache_note_thread(file, thread);
     return (struct fs_cache_mode){ .bypass = file->bypasses_cache,
                                    .is_valid = file->has_valid_pages };
 }
@@ -325,43 +305,13 @@ struct write_result {
     struct fs_io io;
     fs_written_cb *done;
     void *context;
-    bool is_abandoned;           /* its caller has got EINTR */
-    struct bypass_range *direct; /* owned; or NULL */
+    bool is_abandoned; /* its caller has got EINTR */
 };
-
-/* An append needs none: the kernel writes back nothing beyond its size. */
-static int begin_direct(struct write_result *result)
-{
-    const struct fs_file *handle = result->handle;
-    const struct fs_io *io = &result->io;
-
-    if (!handle->bypasses_cache || io->is_cached || io->is_append) {
-        return 0;
-    }
-    result->direct = malloc(sizeof *result->direct);
-    if (result->direct == nullptr) {
-        return -ENOMEM;
-    }
-    *result->direct = (struct bypass_range){ .ino = inode_number(handle->inode),
-                                             .offset = io->offset,
-                                             .end = io->offset + io->size };
-    bypass_begin_write(&handle->client->bypass, result->direct);
-    return 0;
-}
-
-static void end_direct(const struct write_result *result)
-{
-    if (result->direct != nullptr) {
-        bypass_end(&result->handle->client->bypass, result->direct);
-        free(result->direct);
-    }
-}
 
 static void finish_write(const void *argument)
 {
     const struct write_result *result = argument;
 
-    end_direct(result);
     if (!result->io.is_writeback) {
         inode_size_extended(result->handle->inode,
                             result->io.offset + result->io.size);
@@ -470,38 +420,6 @@ static void await_first_contact(struct fs_file *handle)
              backoff_wait(&backoff) == 0);
 }
 
-/* Write the pages, except for the bytes of direct writes (fs_bypass.h). */
-static int write_around(const struct fs_caller *caller,
-                        struct fs_file *handle,
-                        const struct fs_io *io,
-                        const uint8_t *data)
-{
-    struct bypass *bypass = &handle->client->bypass;
-    struct bypass_range part = { .ino = inode_number(handle->inode),
-                                 .offset = io->offset,
-                                 .end = io->offset + io->size,
-                                 .is_writeback = true };
-    size_t n_written = 0;
-    int rc = 0;
-
-    while (rc == 0 && bypass_begin_writeback(bypass, &part)) {
-        struct fs_io part_io = *io;
-
-        part_io.offset = part.offset;
-        part_io.size = part.end - part.offset;
-        rc = fs_write_io(caller, handle, &part_io,
-                         data + (part.offset - io->offset));
-        bypass_end(bypass, &part);
-        n_written += part_io.size;
-        part.offset = part.end;
-        part.end = io->offset + io->size;
-    }
-    if (n_written < io->size) {
-        inode_pages_mark_stale(handle->inode, io->offset);
-    }
-    return rc;
-}
-
 static int write_back(const struct fs_caller *caller,
                       struct fs_file *handle,
                       const struct fs_io *io,
@@ -520,7 +438,7 @@ static int write_back(const struct fs_caller *caller,
                             inode_number(handle->inode),
                             handle->is_new ? 1 : handle->data_version);
     await_first_contact(handle);
-    rc = write_around(caller, handle, io, data);
+    rc = fs_write_io(caller, handle, io, data);
     if (rc == -ENOSPC) {
         handle->full_until_ms = clock_mono_ms() + FULL_MS;
     } else if (rc == -EPERM && !handle->was_protected) {
@@ -539,9 +457,7 @@ int fs_cache_write(const struct fs_caller *caller,
                    const void *data,
                    fs_written_cb *done)
 {
-    struct write_result result = {
-        .handle = file, .io = *io, .done = done, .context = caller->context
-    };
+    struct write_result result = { file, *io, done, caller->context, false };
     int rc;
 
     result.io.is_append =
@@ -555,12 +471,8 @@ int fs_cache_write(const struct fs_caller *caller,
         inode_stores_note_thread(file->inode, (uint32_t)caller->pid);
     }
     rc = io->is_writeback ? write_back(caller, file, io, data)
-                          : begin_direct(&result);
-    if (rc == 0 && !io->is_writeback) {
-        rc = fs_write_io(caller, file, io, data);
-    }
+                          : fs_write_io(caller, file, io, data);
     if (rc != 0) {
-        end_direct(&result);
         return rc;
     }
     result.is_abandoned = meta_client_is_interrupted(file->client->meta);

@@ -285,9 +285,6 @@ int fs_flush(struct fs_file *file, uint64_t lock_owner)
     if (rc == 0 && fs_is_writable(file)) {
         file_compact(file->file, true);
     }
-    if (file->is_new && fs_is_read_write(file)) {
-        bypass_note_close(&file->client->bypass, ino);
-    }
     if (rc == 0 && has_changed && file->is_new &&
         fs_attr_last(file->inode).allocated >= STREAM_SIZE_LONG) {
         ledger_shrink_journal(file->client->config.ledger);

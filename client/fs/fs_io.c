@@ -79,9 +79,6 @@ int fs_cache_read(struct fs_file *file,
 {
     int rc = fs_check_locks(file);
 
-    if (file->is_new) {
-        bypass_note_read(&file->client->bypass, inode_number(file->inode));
-    }
     if (rc == 0) {
         rc = read_current(file, io, buffer, view);
     }

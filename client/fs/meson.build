@@ -1,6 +1,5 @@
 # Each file calls only those above it, which tests/unit/call_order.sh checks.
 client_sources += files(
-  'fs_bypass.c',
   'fs_front_end.c',
   'fs_attr.c',
   'fs_cut_off.c',

@@ -12,7 +12,6 @@
 #include "fusefs/ops/intake.h"
 #include "fusefs/ops/ops.h"
 #include "fusefs/ops/overlay.h"
-#include "fusefs/ops/writebacks.h"
 
 /* A WRITE carries at most 256 pages. A direct one loses up to two of them for
  * each buffer that is not aligned: this allows for 32 buffers. */
@@ -23,25 +22,15 @@ constexpr uint64_t COPY_MAX = 0xfffff000;
 
 /* ------------------------------------------------------------ open, create */
 
-/* Before Linux 6.6, a handle for direct I/O allows no shared mapping. Before
- * 6.16, a page can be dropped while a copy of it is on its way here. */
-static enum fs_direct direct_io_of(const struct channel *channel)
-{
-    if (!channel->maps_direct) {
-        return FS_DIRECT_PLAIN;
-    }
-    return writebacks_are_late(channel->minor) ? FS_DIRECT_MAPS
-                                               : FS_DIRECT_ORDERED;
-}
-
+/* Before Linux 6.6, a handle for direct I/O allows no shared mapping. */
 static void fill_file_info(fuse_req_t req,
                            struct fs_file *file,
                            struct fuse_file_info *fi)
 {
     struct fs_cache_mode mode =
-        fs_cache_open(file, (uint32_t)fuse_req_ctx(req)->pid,
-                      direct_io_of(&ops_context(req)->channel));
+        fs_cache_open(file, ops_context(req)->channel.maps_direct);
 
+    fs_cache_note_thread(file, (uint32_t)fuse_req_ctx(req)->pid);
     fi->keep_cache = mode.is_valid;
     fi->direct_io = mode.bypass;
 }

@@ -70,7 +70,7 @@ mount_tests = {
   },
   'posix': {
     'mount': {
-      'copies': 10, 'creators': 10, 'exact': 10, 'fallocate': 15, 'handles': 5, 'idmap': 10, 'inode_numbers': 5, 'kernel': 5,
+      'copies': 10, 'exact': 10, 'fallocate': 15, 'handles': 5, 'idmap': 10, 'inode_numbers': 5, 'kernel': 5,
       'model': 10, 'moving_data': 5, 'munmap': 5, 'nfs': 5, 'orphans': 40, 'posix': 15, 'samba': 10, 'sync_gate': 30,
       'syncfs': 35, 'tree': 15,
     },

@@ -194,11 +194,11 @@ START_TEST(cached_pages_are_invalidated_by_a_remote_write)
     OK(fs_cache_attach(b.client, &hooks));
     ino = make_file("f", "old");
     reader = open_file(&b, find(&b, "f"), O_RDONLY);
-    ck_assert(!fs_cache_open(reader, 0, FS_DIRECT_PLAIN).is_valid);
+    ck_assert(!fs_cache_open(reader, false).is_valid);
     OK(fs_cache_read(reader, &io, data, &view));
     read_view_close(&view);
     writer = open_file(&b, ino, O_WRONLY | O_APPEND);
-    ck_assert(fs_cache_open(writer, 0, FS_DIRECT_PLAIN).bypass);
+    ck_assert(fs_cache_open(writer, false).bypass);
     fs_cache_cancel_open(writer);
     ck_assert_int_eq(__atomic_load_n(&invalidation, __ATOMIC_SEQ_CST), PENDING);
 
@@ -225,7 +225,7 @@ START_TEST(an_append_that_does_not_continue_times_out)
     (void)begin(_i);
     first = open_file(&a, make_file("f", ""), O_WRONLY | O_APPEND);
     second = open_file(&b, find(&b, "f"), O_WRONLY);
-    (void)fs_cache_open(first, 0, FS_DIRECT_MAPS);
+    (void)fs_cache_open(first, true);
     a.context = &result;
     OK(fs_cache_write(&a, first, &io, "a", note_written));
     OK(await_result(&result));
