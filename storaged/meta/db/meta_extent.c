@@ -7,6 +7,7 @@
 #include <sys/param.h>
 
 #include "common/array.h"
+#include "common/feature.h"
 #include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/meta/db/meta_inline.h"
 
@@ -252,12 +253,15 @@ static int trim_tables(struct meta_db *db,
 }
 
 /* Whether `extent` can take over a row that the scan from its offset has found.
- * The first extent of a file needs history_vacate(). */
-static bool can_reuse_row(const struct trim_scan *scan,
+ * The first extent of a file needs history_vacate(). While slots move, one
+ * changed row is one entry of `slot_change`, and earlier levels make two. */
+static bool can_reuse_row(const struct meta_db *db,
+                          const struct trim_scan *scan,
                           const struct meta_extent *extent)
 {
     return scan->at_start && !scan->has_inline && extent->data == nullptr &&
-           extent->offset > 0;
+           extent->offset > 0 &&
+           meta_db_feature_level(db) >= FEATURE_LEVEL_DORMANCY;
 }
 
 #define REUSE_ROW(more)                                         \
@@ -283,7 +287,7 @@ static int reuse_row(struct meta_db *db,
     };
     int rc = trim_stored(db, scan, ino, extent->offset, to, true);
 
-    assert(can_reuse_row(scan, extent));
+    assert(can_reuse_row(db, scan, extent));
     if (rc != 0) {
         return rc;
     }
@@ -309,7 +313,7 @@ int meta_extent_trim(struct meta_db *db,
         rc = scan_range(db, ino, from, to, died, &scan);
     }
     *ret_bytes = scan.bytes;
-    if (rc == 0 && first != nullptr && can_reuse_row(&scan, first)) {
+    if (rc == 0 && first != nullptr && can_reuse_row(db, &scan, first)) {
         rc = tally_bytes(db, first, (int64_t)first->length);
         return rc != 0
                    ? rc
@@ -490,7 +494,7 @@ static int replace_end(struct meta_db *db,
     if (rc != 0 || scan.bytes != part.length) {
         return rc != 0 ? rc : -EBADMSG;
     }
-    if (can_reuse_row(&scan, &part)) {
+    if (can_reuse_row(db, &scan, &part)) {
         return reuse_row(db, &scan, ino, &part, to, born);
     }
     rc = trim_tables(db, &scan, ino, part.offset, to);
