@@ -149,6 +149,11 @@ static int check_create(const struct apply *apply, const Gabion__Create *op)
     if (!apply_is_reserved(apply->db, op->ino)) { /* duplicates fail later */
         return -EINVAL;
     }
+    /* A prepared mkdir cannot fail, so its number must stay free. */
+    if (meta_db_feature_level(apply->db) >= FEATURE_LEVEL_FULL_BATCHES &&
+        meta_lock_on_inode(apply->db, op->ino, nullptr)) {
+        return -EINPROGRESS;
+    }
     switch (op->mode & S_IFMT) {
     case S_IFLNK:
         return op->target.len > 0 ? 0 : -EINVAL;

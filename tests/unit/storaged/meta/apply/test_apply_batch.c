@@ -217,10 +217,22 @@ static int read_trash_rule(uint64_t directory)
 }
 
 /* The coordinator has already moved files into it, and replied to the mount. */
+static int create_numbered(uint64_t ino)
+{
+    Gabion__Create body = GABION__CREATE__INIT;
+
+    body.parent = META_ROOT_INO;
+    body.name = meta_fixture_bytes("other");
+    body.ino = ino;
+    body.mode = S_IFREG | 0644;
+    return meta_fixture_run(&f, GABION__OP__BODY_CREATE, &body)->error;
+}
+
 START_TEST(what_needs_a_prepared_directory_waits_for_it)
 {
     uint64_t ino = prepare_directory();
 
+    ck_assert_int_eq(create_numbered(ino), EINPROGRESS);
     ck_assert_int_eq(give_lease(ino), EINPROGRESS);
     ck_assert_int_eq(give_lease(META_ROOT_INO), EINPROGRESS);
     ck_assert_int_eq(deliver_share(ino), EAGAIN);
