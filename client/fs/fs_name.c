@@ -409,6 +409,13 @@ static void note_first_name(struct client *client,
     inode_name_set(inode, body->parent, (const char *)body->name.data);
 }
 
+static int save_draft(struct client *client, uint64_t ino, struct file *file)
+{
+    int rc = leases_flush_inode(client->leases, ino);
+
+    return rc != 0 ? rc : file_fsync(file);
+}
+
 /* The name must never appear without the data, as in a rename over a file. The
  * shard refuses a file that has lost its names. */
 static int link_draft(struct client *client,
@@ -430,11 +437,9 @@ static int link_draft(struct client *client,
                         (const char *)body->name.data);
     defers = defers && rc == 0 && may_defer_link(client, body);
     if (!defers && (rc == 0 || rc == -ERR_NEEDS_SHARD)) {
-        rc = leases_flush_inode(client->leases, body->ino);
-    }
-    if (rc == 0) {
-        rc = defers ? file_prepare_name(file, false, &version)
-                    : file_fsync(file);
+        rc = save_draft(client, body->ino, file);
+    } else if (rc == 0) {
+        rc = file_prepare_name(file, false, &version);
     }
     body->draft_version = version != 0 ? version : 1;
     if (rc == 0) {
@@ -443,7 +448,9 @@ static int link_draft(struct client *client,
                  : -ERR_NEEDS_SHARD;
     }
     if (rc == -ERR_NEEDS_SHARD) {
-        rc = submit_link(client, op, inode, ret_attr);
+        /* A link across shards that is not deferred checks no version. */
+        rc = defers ? save_draft(client, body->ino, file) : 0;
+        rc = rc != 0 ? rc : submit_link(client, op, inode, ret_attr);
     }
     if (rc == 0) {
         note_first_name(client, body, inode);
