@@ -408,7 +408,8 @@ static void retire_files(struct journal *journal, bool is_idle)
          (is_idle && settled >= journal->floor))) {
         close_segment_locked(journal);
     }
-    if (journal->shared != nullptr &&
+    /* During an outage, each isolated write would keep a file of its own. */
+    if (journal->shared != nullptr && settled >= journal->floor &&
         (is_idle || spool_is_old(journal->shared))) {
         close_shared_locked(journal);
     }
