@@ -15,6 +15,7 @@
 #include "common/thread/lock_guard.h"
 #include "proto/reclaim.pb-c.h"
 #include "proto/stubs.pb-c.h"
+#include "storaged/meta/jobs/eviction.h"
 #include "storaged/meta/jobs/foreign_use.h"
 #include "storaged/meta/jobs/sparse_objects.h"
 #include "storaged/meta/jobs/victims.h"
@@ -82,6 +83,7 @@ struct cleaner {
     struct freeing freeing;
     struct cluster_map *map;   /* counted: while a step runs */
     struct rewrite_plan *plan; /* owned: while objects are emptied */
+    bool evicts;               /* the one object that is being emptied */
     struct extent_mover mover;
     struct sparse_objects sparse;
     int64_t look_ms; /* when the work that no writer waits for is due */
@@ -260,7 +262,11 @@ static int empty_first(struct cleaner *cleaner,
         first = plan->pieces[0];
         has_more = plan->n == REWRITE_PIECES_MAX;
         n = *ret_n;
-        rc = move_apart(cleaner, !is_held);
+        if (cleaner->evicts) {
+            rc = is_held ? -EAGAIN
+                         : eviction_plan(&cleaner->job, cleaner->map, plan);
+        }
+        rc = rc != 0 ? rc : move_apart(cleaner, !is_held);
     }
     return rc == -ENOSPC && is_held ? -EAGAIN : rc;
 }
@@ -458,6 +464,19 @@ static bool may_fit(struct cleaner *cleaner, const struct victim *victim)
            live <= MAX(room->available, room->total / RESERVE_PART);
 }
 
+/* The figures are for the default policy, and a cold tier's may take more. */
+static bool may_evict(struct cleaner *cleaner, const struct victim *victim)
+{
+    uint32_t own = object_id_class(&victim->object.id);
+    bool is_hot = move_admission_is_hot(cleaner->map, own);
+    bool may = false;
+
+    for (uint32_t cold = DISK_CLASS_HDD; is_hot && cold < own && !may; cold++) {
+        may = room_of(cleaner, cold)->available >= 2 * victim->object.live;
+    }
+    return may;
+}
+
 static bool suits(struct cleaner *cleaner,
                   const struct victim *victim,
                   const struct need *need)
@@ -467,7 +486,7 @@ static bool suits(struct cleaner *cleaner,
            victim->object.live <= live_limit(cleaner, need->wanted > 0) &&
            is_in_class(victim, need->disk_class) &&
            (need->wanted > 0 || is_worthwhile(cleaner, victim)) &&
-           may_fit(cleaner, victim);
+           (may_fit(cleaner, victim) || may_evict(cleaner, victim));
 }
 
 /* Choose the best victims that fill one object. Returns their number. */
@@ -489,6 +508,10 @@ static size_t choose(struct cleaner *cleaner,
                       victim->worth < ret_chosen[0]->worth / 2)) {
             break;
         }
+        if (!may_fit(cleaner, victim)) {
+            ret_chosen[n] = victim; /* it is evicted alone */
+            return MAX(n, 1);
+        }
         ret_chosen[n++] = victim;
     }
     return n;
@@ -508,6 +531,8 @@ static uint64_t empty_chosen(struct cleaner *cleaner,
         ids[i] = chosen[i]->object.id;
         cleaner->mover.is_joint |= chosen[i]->object.is_shared;
     }
+    cleaner->evicts = n == 1 && !may_fit(cleaner, chosen[0]);
+    cleaner->mover.is_joint |= cleaner->evicts;
     set_cleaning(cleaner, true);
     rc = empty(cleaner, ids, n, &n_emptied);
     if (cleaner->mover.is_joint && n_emptied > 0) {
@@ -518,12 +543,15 @@ static uint64_t empty_chosen(struct cleaner *cleaner,
         uint64_t dead = victim_gain(chosen[i]);
         struct known_room *known = &cleaner->rooms[object_id_class(&ids[i])];
 
-        /* The owner of a shared object frees it later, so writers steer again.
-         */
+        /* A shared object's owner frees it later, so writers steer again. */
         freed += chosen[i]->object.is_shared ? OBJECT_SIZE_MAX : dead;
         known->room.available += dead;
         known->until_ms = chosen[i]->object.is_shared ? 0 : known->until_ms;
         chosen[i]->skip_until_ms = clock_mono_ms() + QUIET_MS_MAX;
+    }
+    if (cleaner->evicts) {
+        memset(cleaner->rooms, 0, sizeof cleaner->rooms);
+        cleaner->evicts = false;
     }
     assert((rc == 0) == (n_emptied == n));
     if (retry_time_ms(rc) != 0) {

@@ -5,6 +5,7 @@ storaged_sources += files(
   'coding_search.c',
   'dormancy.c',
   'dormant_orphans.c',
+  'eviction.c',
   'extent_mover.c',
   'foreign_use.c',
   'freeing.c',

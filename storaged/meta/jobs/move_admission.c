@@ -277,7 +277,7 @@ uint64_t move_admission_headroom(const struct node_space *node)
                HEADROOM_MAX);
 }
 
-static bool is_hot_class(const struct cluster_map *map, uint32_t disk_class)
+bool move_admission_is_hot(const struct cluster_map *map, uint32_t disk_class)
 {
     for (size_t i = 0; i < map->n_hot_tiers; i++) {
         if (policy_class(map->hot_tiers[i]) == disk_class) {
@@ -306,7 +306,7 @@ static bool has_room(const struct move_admission *admission,
                (node->available < CLUSTER_SPACE_FULL_BYTES &&
                 admission->left == copy->bytes);
     }
-    if (is_hot_class(admission->map, copy->policy.disk_class)) {
+    if (move_admission_is_hot(admission->map, copy->policy.disk_class)) {
         kept *= admission->leaves_class ? 2 : 1;
     } else if (admission->effect == MOVE_IS_EVEN) {
         kept /= 4;

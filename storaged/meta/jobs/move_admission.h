@@ -37,7 +37,7 @@ struct move_admission {
     const struct move_set *set;
     struct object_id id; /* of the copy */
     bool empties;        /* the rest of the sources moves next */
-    bool is_joint;       /* so do other shards' parts, with a net gain */
+    bool is_joint;       /* other shards or classes make it a net gain */
     bool is_stored;      /* the copy exists already, and needs no space */
     bool needs_all;      /* the move can wait until every block has a node */
 
@@ -63,3 +63,6 @@ MUST_CHECK int move_admission_take(struct move_admission *admission,
 /* The free space that is left for users, metadata and repair. A hot tier with
  * less is full. */
 uint64_t move_admission_headroom(const struct node_space *node);
+
+/* Whether a policy has its hot tier in the class. */
+bool move_admission_is_hot(const struct cluster_map *map, uint32_t disk_class);
