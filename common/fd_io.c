@@ -167,7 +167,7 @@ int fd_sync_path(const char *path)
 {
     int fd = open(path, O_RDONLY | O_CLOEXEC);
 
-    return sync_and_close(fd >= 0 ? fd : -errno);
+    return fd >= 0 ? sync_and_close(fd) : -errno;
 }
 
 int fd_sync_parent(const char *path)

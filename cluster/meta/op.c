@@ -112,5 +112,5 @@ uint32_t op_cross_shard_level(const Gabion__Op *op)
                    op->body_case == GABION__OP__BODY_CREATE ||
                    op->body_case == GABION__OP__BODY_SET_ATTR
                ? FEATURE_LEVEL_FULL_BATCHES
-               : FEATURE_LEVEL_WHOLE_FILES;
+               : 0;
 }

@@ -56,6 +56,7 @@ static void map_locked(void)
         arena.first = map + -(uintptr_t)map % HUGE_PAGE_SIZE;
         (void)madvise(arena.first, ARENA_SIZE, MADV_HUGEPAGE);
     }
+    /* cppcheck-suppress memleak ; `arena.first` points into it */
 }
 
 static struct buf *take_locked(bool is_placed)

@@ -265,8 +265,11 @@ uint32_t apply_feature_level(const Gabion__Op *op)
 {
     uint32_t level = level_of_body(op);
 
-    return op->cross_shard != nullptr ? MAX(level, op_cross_shard_level(op))
-                                      : level;
+    if (op->cross_shard != nullptr) {
+        level = MAX(level, FEATURE_LEVEL_WHOLE_FILES);
+        level = MAX(level, op_cross_shard_level(op));
+    }
+    return level;
 }
 
 /* Level 0 is frozen, so this list is final. */
