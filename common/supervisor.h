@@ -13,7 +13,7 @@
 /* Returns whether there is a supervisor to report to. */
 static inline bool supervisor_report(const char *state)
 {
-    return getenv(SUPERVISOR_VARIABLE) !=
-               nullptr && /* NOLINT: no thread sets any */
+    /* NOLINTNEXTLINE(concurrency-mt-unsafe): no thread sets any */
+    return getenv(SUPERVISOR_VARIABLE) != nullptr &&
            fprintf(stderr, "%s\n", state) > 0;
 }

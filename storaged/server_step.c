@@ -118,13 +118,15 @@ int server_step_check_recovery(const struct daemon_options *options,
                                struct errmsg *msg)
 {
     struct arena arena = { 0 };
-    const char *mark =
-        arena_printf(&arena, "%s/" PAIR_SERVER_MARK,
-                     dirname(arena_strdup(&arena, options->cluster)));
+    char *config = arena_strdup(
+        &arena, options->cluster != nullptr ? options->cluster : "");
+    /* NOLINTNEXTLINE(concurrency-mt-unsafe): safe in glibc */
+    const char *directory = dirname(config);
+    const char *mark = arena_printf(&arena, "%s/" PAIR_SERVER_MARK, directory);
     struct cluster_map *saved = nullptr;
     bool has_map = load_map(options->data, &saved, &(struct errmsg){ "" }) == 0;
-    bool is_refused =
-        access(mark, F_OK) == 0 && is_pair_of_one_host(has_map ? saved : conf);
+    bool is_refused = options->cluster != nullptr && access(mark, F_OK) == 0 &&
+                      is_pair_of_one_host(has_map ? saved : conf);
 
     if (is_refused) {
         errmsg_set(msg,
