@@ -300,6 +300,7 @@ START_TEST(a_replacing_rename_awaits_the_commit_of_its_file)
     }
     sync_mover();
     put(1, 7); /* no other shard has the turn, so it is owned */
+    sync_mover();
     ck_assert_int_eq(mount_sim_write(mover, path(0, 7), true, false, data, 0),
                      0);
     sync_mover();
