@@ -32,8 +32,8 @@ constexpr int CLOCK_WRONG_MS = 2000;
 
 /* Nanoseconds since the epoch, for timestamps. This is the wall clock or, while
  * that is known to be wrong, the last agreed time, carried forward. It must not
- * decide a wait or a deletion: see docs/design/clocks.md, which lists all
- * callers. */
+ * decide a wait or a deletion: see docs/design/clocks.md.
+ * scripts/wall-clock-readers lists all callers. */
 int64_t clock_real_ns(void);
 
 /* The same in seconds. */
